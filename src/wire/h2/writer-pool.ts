@@ -4,19 +4,25 @@ import { Writer } from '../../api/proto-io.ts';
 /** Initial size of a buffer, enough for the usual output of one turn. */
 const writerBytes = 16_384;
 /** Buffers that grew larger than this for a big message are not reused. */
-const writerBytesMax = 131_072;
-const writersMax = 64;
+const writerBytesMax = 524_288;
+/** Limit for all buffers that wait to be reused. */
+const freeBytesMax = 4 * 1024 * 1024;
 
 export class WriterPool {
   readonly #free: Writer[] = [];
+  #freeBytes = 0;
 
   take(): Writer {
-    return this.#free.pop() ?? new Writer(writerBytes);
+    const w = this.#free.pop();
+    if (w === undefined) return new Writer(writerBytes);
+    this.#freeBytes -= w.buf.length;
+    return w;
   }
 
   /** Returns a buffer; the caller must not use it afterwards. */
   give(w: Writer): void {
-    if (this.#free.length >= writersMax || w.buf.length > writerBytesMax) return;
+    if (w.buf.length > writerBytesMax || this.#freeBytes + w.buf.length > freeBytesMax) return;
+    this.#freeBytes += w.buf.length;
     w.reset();
     this.#free.push(w);
   }
