@@ -277,8 +277,8 @@ export class LogStore {
     if (this.#closed || this.#isInMemory(segment, offset)) return false;
     const file = this.fileOf(segment);
     if (file?.original !== true) return false;
-    if (!this.#isAhead(file, offset, size) && !(this.#goesForward(file, offset) && this.#readAhead(file, segment, offset, size)))
-      return false;
+    const wanted = this.#goesForward(file, offset) ? aheadBytes : size;
+    if (!this.#isAhead(file, offset, size) && !this.#readAhead(file, segment, offset, size, wanted)) return false;
     this.#lastFile = file;
     this.#lastEnd = offset + size;
     return copier.copy(offset - this.#aheadFrom, size, main, sub, into);
@@ -317,7 +317,7 @@ export class LogStore {
       const forward = this.#goesForward(file, offset);
       this.#lastFile = file;
       this.#lastEnd = offset + size;
-      if (this.#isAhead(file, offset, size) || (forward && this.#readAhead(file, segment, offset, size))) {
+      if (this.#isAhead(file, offset, size) || (forward && this.#readAhead(file, segment, offset, size, aheadBytes))) {
         this.#recordAt = offset - this.#aheadFrom;
         this.#recordLent = true;
         if (isRowOf(this.#ahead, this.#recordAt, size, main, sub)) return this.#ahead;
@@ -354,12 +354,12 @@ export class LogStore {
   }
 
   /**
-   * Reads ahead, beginning with this row. @returns false if the row does not fit, or is not in the
-   * file yet
+   * Reads up to `wanted` bytes, beginning with this row. @returns false if the row does not fit, or
+   * is not in the file yet
    */
-  #readAhead(file: LogFile, segment: number, offset: number, size: number): boolean {
+  #readAhead(file: LogFile, segment: number, offset: number, size: number, wanted: number): boolean {
     if (size >= aheadBytes) return false;
-    let to = Math.min(offset + aheadBytes, file.end);
+    let to = Math.min(offset + wanted, file.end);
     // The newest records may not be in the file yet.
     if (this.#memorySegment < segment) return false;
     if (this.#memorySegment === segment) to = Math.min(to, this.#memoryOffset);
