@@ -132,6 +132,10 @@ export interface StreamCall<Req = unknown, Res = unknown> extends CallBase {
   sendEncoded(parts: readonly Uint8Array[]): boolean;
   /** Bytes that wait to be handed to the socket. */
   readonly bufferedBytes: number;
+  /** Whether these bytes wait only for the connection: the client would take more on this stream. */
+  readonly waitsForConnection?: boolean;
+  /** Shared by all calls of one connection; undefined without a connection. */
+  readonly connectionLoad?: ConnectionLoad | undefined;
   /** Ends the call with OK. */
   end(): void;
   /** Stops and resumes the delivery of messages; meanwhile, flow control stops the peer. */

@@ -56,6 +56,8 @@ export interface CallCarrier {
   /** Sends the trailers; together with the headers if nothing was sent before. */
   sendStatus(status: Status): void;
   readonly bufferedBytes: number;
+  /** Whether buffered bytes could be sent if the connection had room. */
+  readonly sendable?: boolean;
   /** Whether too much output waits on the connection. */
   readonly congested?: boolean;
   readonly connectionLoad?: ConnectionLoad | undefined;
@@ -364,6 +366,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
 
   get bufferedBytes(): number {
     return this.#carrier.bufferedBytes;
+  }
+
+  get waitsForConnection(): boolean {
+    return this.#carrier.sendable === true;
   }
 
   get congested(): boolean {

@@ -5,7 +5,8 @@
  */
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { keyAfter } from '../../base/bytes.ts';
-import { rowKey } from './key-value.ts';
+import type { RowGather } from '../../store/row-gather.ts';
+import { lendList, returnList } from '../../store/version-list.ts';
 import { CompactedError } from './types.ts';
 
 export interface WalkedStore {
@@ -23,15 +24,16 @@ export class RowWalk {
   readonly #range: KeyRange;
   readonly #rev: number;
   #backend: Backend;
-  #cursor: VersionCursor;
-  #last: Uint8Array | undefined;
+  #cursor: VersionCursor | undefined;
+  /** The first key that was not read. */
+  #from: Uint8Array;
 
   constructor(store: WalkedStore, range: KeyRange, rev: number) {
     this.#store = store;
     this.#range = range;
     this.#rev = rev;
+    this.#from = range.key;
     this.#backend = store.backend;
-    this.#cursor = this.#backend.cursor(range, rev, { pauses: true });
   }
 
   /**
@@ -39,25 +41,62 @@ export class RowWalk {
    * many keys that are not visible: see `isPaused`. @throws CompactedError, DamagedRowError
    */
   next(): Uint8Array | undefined {
-    const { backend, compactRev } = this.#store;
-    if (this.#rev < compactRev) throw new CompactedError();
-    if (backend !== this.#backend) this.#follow(backend);
-    if (!this.#cursor.next()) return undefined;
+    const cursor = this.#checkedCursor();
+    if (!cursor.next()) return undefined;
+    this.#from = keyAfter(cursor.key);
     try {
-      return (this.#last = backend.read(this.#cursor.version));
+      return this.#backend.read(cursor.version);
     } catch (error) {
       throw this.#store.refusal(error);
     }
   }
 
-  /** Whether the last call of `next` returned nothing because it paused. Continue in another turn. */
-  get isPaused(): boolean {
-    return this.#cursor.isPaused === true;
+  /**
+   * Appends up to `rowsMax` rows to an answer; fewer at the end, or when the walk pauses.
+   * @returns false at the end. @throws like `next`
+   */
+  gather(into: RowGather, rowsMax: number): boolean {
+    const cursor = this.#checkedCursor();
+    const list = lendList();
+    try {
+      cursor.fill(list, rowsMax);
+      if (list.count === 0) return this.isPaused;
+      this.#from = keyAfter(cursor.key);
+      this.#backend.gather(list, 0, into, Infinity);
+      return true;
+    } catch (error) {
+      throw this.#store.refusal(error);
+    } finally {
+      returnList(list);
+    }
   }
 
-  #follow(backend: Backend): void {
-    const key = this.#last === undefined ? this.#range.key : keyAfter(rowKey(this.#last));
+  /** Whether the last read ended because it paused. Continue in another turn. */
+  get isPaused(): boolean {
+    return this.#cursor?.isPaused === true;
+  }
+
+  /** The first key that may follow the rows so far. */
+  get nextKey(): Uint8Array {
+    return this.#from;
+  }
+
+  /** Continues at the `nextKey` of another walk. @throws CompactedError */
+  skipTo(key: Uint8Array): void {
+    this.#check();
+    this.#from = key;
+    this.#cursor = undefined;
+  }
+
+  #check(): void {
+    if (this.#rev < this.#store.compactRev) throw new CompactedError();
+  }
+
+  #checkedCursor(): VersionCursor {
+    this.#check();
+    const { backend } = this.#store;
+    if (backend !== this.#backend) this.#cursor = undefined;
     this.#backend = backend;
-    this.#cursor = backend.cursor({ key, end: this.#range.end }, this.#rev, { pauses: true });
+    return (this.#cursor ??= backend.cursor({ key: this.#from, end: this.#range.end }, this.#rev, { pauses: true }));
   }
 }

@@ -6,6 +6,7 @@ import {
   type RangeRequest,
 } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../src/api/gen/methods.ts';
+import type { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { latin1, utf8 } from '../../../../src/base/bytes.ts';
 import { rowKey } from '../../../../src/server/mvcc/key-value.ts';
@@ -182,6 +183,53 @@ it.each([Target.KEY, Target.VALUE])('ends when roles changed on the way, sorted 
   stream.stream.resume();
   await until(() => stream.end !== undefined);
   expect(stream.end).toEqual(errors.authOldRevision);
+});
+
+describe('many at once', () => {
+  const brief = (kvs: readonly KeyValue[]): string[] => kvs.map(({ key, value }) => `${latin1(key)} ${latin1(value)}`);
+
+  /** Opens streams whose clients begin to read when all are open. */
+  async function together(requests: readonly Partial<RangeRequest>[], meanwhile = (): unknown => undefined) {
+    const streams = requests.map((request) => {
+      const stream = services.stream(KV.rangeStream);
+      stream.stream.pause();
+      stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+      return stream;
+    });
+    await services.put('a');
+    await meanwhile();
+    for (const { stream } of streams) stream.resume();
+    await until(() => streams.every((stream) => stream.end !== undefined));
+    return streams.map(({ got, end }) => ({ end, kvs: brief(got.flatMap((m) => m.rangeResponse!.kvs)) }));
+  }
+
+  it('read equal lists once, but for the chunk that each sends at once', async () => {
+    start(10_000);
+    const { kvs } = await read({});
+    const { backend } = services.member;
+    const read0 = backend.read.bind(backend);
+    let reads = 0;
+    backend.read = (version) => (reads++, read0(version));
+    for (const answer of await together([{}, {}, {}, {}])) expect(answer.kvs).toEqual(brief(kvs));
+    expect(reads).toBe(10 + keys);
+  });
+
+  it('get what each has asked for', async () => {
+    start(10_000);
+    const kinds = [{}, { revision: 2 }, { keysOnly: true }, { limit: 12 }, { limit: -1 }, { countOnly: true }, { key: utf8('k02') }];
+    const requests = [...kinds, { rangeEnd: utf8('k23') }].flatMap((request) => [request, request, request]);
+    const alone = [];
+    for (const request of requests) alone.push(brief((await read(request)).kvs));
+    expect((await together(requests)).map((answer) => answer.kvs)).toEqual(alone);
+  });
+
+  it('all end when their revision is compacted', async () => {
+    start(10_000);
+    const answers = await together([{ revision: 2 }, { revision: 2 }, { revision: 2 }], () =>
+      services.member.kv.compact(3, () => undefined),
+    );
+    expect(answers.map((answer) => answer.end)).toEqual([errors.compacted, errors.compacted, errors.compacted]);
+  });
 });
 
 describe('when a snapshot replaces the store on the way', () => {

@@ -1,0 +1,57 @@
+/**
+ * Lets RangeStreams that ask for the same rows at the same revision read them once. Clients list
+ * together after a restart, or when a compaction has ended their watches.
+ *
+ * Chunks are kept only while several such streams are open.
+ */
+import type { Chunk } from './stream-chunks.ts';
+
+/** Limit for the chunks of all streams. Beyond it, each stream reads its own. */
+export const sharedBytesMax = 32 * 1024 * 1024;
+
+export interface SharedChunk {
+  readonly chunk: Chunk;
+  /** The first key that may follow the chunk. */
+  readonly nextKey: Uint8Array;
+}
+
+/** One stream's view of the chunks, which are numbered from 0. */
+export interface Sharing {
+  get(number: number): SharedChunk | undefined;
+  offer(number: number, shared: SharedChunk): void;
+  /** Must be called once, when the stream ends. */
+  readonly leave: () => void;
+}
+
+interface Group {
+  streams: number;
+  bytes: number;
+  readonly chunks: Map<number, SharedChunk>;
+}
+
+export class SharedChunks {
+  readonly #groups = new Map<string, Group>();
+  #bytes = 0;
+
+  /** @param list  equal for streams whose chunks are equal */
+  join(list: string): Sharing {
+    const group = this.#groups.get(list) ?? { streams: 0, bytes: 0, chunks: new Map() };
+    this.#groups.set(list, group);
+    group.streams++;
+    return {
+      get: (number) => group.chunks.get(number),
+      offer: (number, shared) => {
+        const { bytes } = shared.chunk;
+        if (group.streams < 2 || group.chunks.has(number) || this.#bytes + bytes > sharedBytesMax) return;
+        group.chunks.set(number, shared);
+        group.bytes += bytes;
+        this.#bytes += bytes;
+      },
+      leave: () => {
+        if (--group.streams > 0) return;
+        this.#groups.delete(list);
+        this.#bytes -= group.bytes;
+      },
+    };
+  }
+}

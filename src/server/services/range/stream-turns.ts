@@ -1,0 +1,83 @@
+/**
+ * Schedules the RangeStreams that are being sent. Together they have a limited time in each turn of
+ * the event loop, and the one with the fewest rows left goes first.
+ *
+ * When a hundred clients list the same keys at once, as after a restart of Kubernetes' API servers,
+ * the lists then end one after the other instead of all at the end. That halves the usual wait, and
+ * only a few of them have chunks in memory.
+ */
+import type { Clock, Timer } from '../../../base/clock.ts';
+
+/** Time for all streams together in one turn of the event loop, ms. */
+const turnMs = 4;
+/** A stream that has waited this long sends a chunk before all others, ms. */
+export const starvedMs = 1000;
+/** Pause before the next look while streams wait for their connection, ms. */
+const parkedMs = 5;
+
+export interface Streaming {
+  /** Shared by the streams of one connection; undefined without a connection. */
+  readonly connection: object | undefined;
+  readonly rowsLeft: number;
+  /** Since when it has had a chunk to read, monotonic ms. */
+  readonly readySinceMs: number;
+  /**
+   * `ready`: it has a chunk to read. `sending`: its last chunk waits for the connection. `held`: it
+   * waits for something else, such as a client that does not read this stream.
+   */
+  readonly state: 'ready' | 'sending' | 'held' | 'over';
+  /** Reads some rows, and sends their chunk if it is complete. */
+  step(): void;
+}
+
+export class StreamTurns {
+  readonly #clock: Clock;
+  #streams: Streaming[] = [];
+  #isDeferred = false;
+  #parked: Timer | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  add(stream: Streaming): void {
+    this.#streams.push(stream);
+    this.wake();
+  }
+
+  /** Must be called when a stream has become ready, or has ended. */
+  wake(): void {
+    if (this.#isDeferred) return;
+    this.#isDeferred = true;
+    this.#clock.defer(this.#turn);
+  }
+
+  readonly #turn = (): void => {
+    const clock = this.#clock;
+    const nowMs = clock.mono();
+    const rank = (s: Streaming): number => (s.state === 'ready' && nowMs - s.readySinceMs >= starvedMs ? -1 : s.rowsLeft);
+    this.#isDeferred = false;
+    this.#streams = this.#streams.filter((s) => s.state !== 'over').sort((a, b) => rank(a) - rank(b));
+    // More chunks would only share such a connection with the one that is on its way.
+    const taken = new Set<object | undefined>();
+    let isAnyParked = false;
+    let untilMs: number | undefined;
+    for (const stream of this.#streams) {
+      if (stream.state === 'ready' && taken.has(stream.connection)) isAnyParked = true;
+      else
+        while (stream.state === 'ready') {
+          untilMs ??= clock.mono() + turnMs;
+          stream.step();
+          if (clock.mono() >= untilMs) return this.wake();
+        }
+      if (stream.state === 'sending') taken.add(stream.connection);
+    }
+    // Nothing tells when a client stops reading the stream that has the connection.
+    if (isAnyParked) this.#parked ??= clock.after(parkedMs, this.#lookAgain);
+  };
+
+  readonly #lookAgain = (): void => {
+    this.#parked = undefined;
+    this.wake();
+  };
+}
