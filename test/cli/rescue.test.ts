@@ -124,7 +124,7 @@ it.each(kinds)('a cluster of %s that moved while the member was away is left alo
 
 describe('of several logs', () => {
   const log = (...terms: readonly number[]): Survivor => ({
-    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), isRescued: false, lost: undefined, commit: 0 },
+    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
     lastTerm: terms.at(-1) ?? 0,
     lastIndex: terms.length,
     termAt: (index) => terms[index - 1],

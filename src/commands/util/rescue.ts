@@ -125,7 +125,7 @@ function readAll(inv: Invocation, walDir: string): Promise<Left> {
     found.sort(offline.byLog);
     for (const s of found) beyond.set(s, offline.entriesBeyond(found[0] ?? s, s));
     const [newest] = found;
-    const room = newest === undefined || newest.isRescued ? undefined : await offline.copyRoom(tool, { dataDir: newest.dataDir, walDir });
+    const room = newest === undefined || isRescued(newest) ? undefined : await offline.copyRoom(tool, { dataDir: newest.dataDir, walDir });
     return { found, beyond, room };
   };
   // A lock file may have to be created in any of them.
@@ -162,6 +162,8 @@ async function checkAgain(inv: Invocation, walDir: string, before: readonly Surv
  * inside the directory.
  */
 const byItsName = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
+
+const isRescued = ({ rescuedFrom }: Survivor): boolean => rescuedFrom !== undefined;
 
 function nameOf({ members }: Survivor, id: bigint): string {
   const name = members.find((m) => m.id === id)?.name ?? '';
@@ -243,7 +245,11 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
       serving.endpoint === undefined
         ? `${serving.who} takes part in the cluster, say its peers`
         : `the cluster has a leader, says ${serving.who} at ${serving.endpoint}`;
-    if (isForgotten(newest, now) || (await isBehind(inv, newest, answers)))
+    const servingIds = [...(now ?? []).map((m) => m.ID), ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? [])];
+    const hasLeft = (s: Survivor): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
+    // A member that went on alone has committed entries of its own, so its index proves nothing.
+    const isComparable = isRescued(newest) || !hasLeft(newest);
+    if (isForgotten(newest, now) || (isComparable && (await isBehind(inv, newest, answers))))
       throw new CommandError(
         ExitCode.Error,
         `${at}, but it was founded again without the data in ${newest.dataDir}, which may be the only copy. ` +
@@ -252,6 +258,8 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
           `To go on with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
+    const alone = isOut ? undefined : found.find(hasLeft);
+    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${wayBack(inv, alone)}`);
     throw new CommandError(
       ExitCode.Error,
       `${at}: nothing is to be rescued. ${
@@ -278,6 +286,19 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
     who,
     why: printable(toBytes(why)),
   }));
+}
+
+/** Says how a member that was forced to go on alone returns to its former cluster, which serves. */
+function wayBack({ flags }: Invocation, alone: Survivor): string {
+  const { dataDir, rescuedFrom: copy } = alone;
+  const name = nameOf(alone, alone.memberId);
+  const danger = `Do not start ${name} with ${dataDir}: it was forced to go on alone, and could end the members that serve.`;
+  if (copy === undefined)
+    return (
+      `${danger} Each side may have writes that the other lacks. ` +
+      `To go on with theirs, keep ${dataDir}, and replace ${name}: tsetcd cluster replace. To go on with this data, stop the others first`
+    );
+  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost`;
 }
 
 /** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
@@ -359,11 +380,11 @@ function report({ found, beyond, room }: Left, newest: Survivor, doubts: readonl
   const voters = newest.members.filter((m) => !m.isLearner);
   // After a rescue, a member is alone in its cluster, and cannot find the others again. One that lacks
   // acknowledged writes does not start.
-  const here = voters.filter((m) => found.some((s) => s.memberId === m.id && !s.isRescued && s.lost === undefined));
+  const here = voters.filter((m) => found.some((s) => s.memberId === m.id && !isRescued(s) && s.lost === undefined));
   const lines = [`Cluster ${hexId(newest.clusterId)}, ${newest.members.length} members:`];
   for (const s of found) {
     lines.push(
-      `  ${name(s.memberId)}: log up to index ${s.lastIndex} of term ${s.lastTerm}${s === newest && found.length > 1 ? ', the newest' : ''} (${s.dataDir}${s.isRescued ? ', rescued already, and nothing was written since' : ''})`,
+      `  ${name(s.memberId)}: log up to index ${s.lastIndex} of term ${s.lastTerm}${s === newest && found.length > 1 ? ', the newest' : ''} (${s.dataDir}${isRescued(s) ? ', rescued already, and nothing was written since' : ''})`,
     );
     if (s.lost !== undefined) lines.push(`    It lacks writes that were acknowledged: ${s.lost}`);
   }

@@ -19,6 +19,12 @@ import type { Tool } from './tool.ts';
 /** Maximum number of copies beside one directory; more can hardly belong to one member. */
 const copiesMax = 1000;
 
+/** The path of a copy, and its log. */
+interface Kept {
+  readonly copy: string;
+  readonly raft: RaftState;
+}
+
 /** The default name for the copy of a data directory. */
 export const copyNameOf = (dataDir: string): string => `${dataDir}.${copyEnding}`;
 
@@ -106,12 +112,12 @@ function copyTo(tool: Tool, paths: DataPaths, logIsElsewhere: boolean, place: st
 }
 
 /**
- * The log before a rescue, if nothing was written since; it can still be compared with the
+ * The copy from before a rescue, if nothing was written since; its log can still be compared with the
  * logs of others. Undefined without such a rescue, or when its copy is gone.
  */
-export function logBeforeRescue(tool: Tool, paths: DataPaths, logIsElsewhere: boolean, own: RaftState): RaftState | undefined {
+export function copyBeforeRescue(tool: Tool, paths: DataPaths, logIsElsewhere: boolean, own: RaftState): Kept | undefined {
   const kept = copyBefore(tool, paths.dataDir, { wanted: copyNameOf(paths.dataDir), logIsElsewhere }, own);
-  return kept === undefined || kept.raft.wal.lastIndex === own.wal.lastIndex ? undefined : kept.raft;
+  return kept === undefined || kept.raft.wal.lastIndex === own.wal.lastIndex ? undefined : kept;
 }
 
 const namesOf = (wanted: string): string[] => Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
@@ -145,7 +151,7 @@ function copyBefore(
   dataDir: string,
   { wanted, logIsElsewhere }: { readonly wanted: string; readonly logIsElsewhere: boolean },
   own: RaftState,
-): { readonly copy: string; readonly raft: RaftState } | undefined {
+): Kept | undefined {
   for (const copy of [...namesOf(wanted), ...namesOf(innerNameOf(dataDir))]) {
     if (tool.disk.stat(copy) === undefined) continue;
     const raft = readCopy(tool, dataPaths({ dataDir: copy, walDir: logIsElsewhere ? logCopyOf(copy) : '' }));

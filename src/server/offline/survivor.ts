@@ -26,7 +26,7 @@ import { Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
 import { acceptLostEntries, lostEntriesText } from '../wal/lost-entries.ts';
 import { diskText, offline, OfflineError } from './errors.ts';
-import { keepCopy, logBeforeRescue, termAt } from './kept-copy.ts';
+import { copyBeforeRescue, keepCopy, termAt } from './kept-copy.ts';
 import { openMemberDir } from './member-dir.ts';
 import { readRaftState } from './move.ts';
 import { stripped } from './new-data-dir.ts';
@@ -45,10 +45,10 @@ export interface Survivor {
    */
   readonly removed: ReadonlySet<MemberId>;
   /**
-   * Whether a rescue has already made it the only member, and nothing was written since. The other
-   * fields then show the state before the rescue.
+   * The path of the kept copy, if a rescue has already made it the only member, and nothing was written
+   * since. The other fields then show the state before the rescue.
    */
-  readonly isRescued: boolean;
+  readonly rescuedFrom: string | undefined;
   /** Why its log lacks entries that it had acknowledged; undefined when it has them all. */
   readonly lost: string | undefined;
   readonly lastTerm: number;
@@ -70,8 +70,8 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
     const { paths, release } = await openMemberDir(tool, dataDir, walDir, { reads: true });
     try {
       const own = readRaftState(tool, paths);
-      const before = logBeforeRescue(tool, paths, walDir !== '', own);
-      const raft = before ?? own;
+      const before = copyBeforeRescue(tool, paths, walDir !== '', own);
+      const raft = before?.raft ?? own;
       const { wal, snapshotIndex, snapshotTerm } = raft;
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(wal.metadata);
       const store = await openStore(tool, paths.dataDir, { locked: true });
@@ -85,7 +85,7 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
           clusterId,
           members: [...members, ...left],
           removed: removedIn(store, wal.entries),
-          isRescued: before !== undefined,
+          rescuedFrom: before?.copy,
           lost: lostEntriesText(tool.disk, paths.walDir),
           lastTerm: termAt(raft, wal.lastIndex) ?? snapshotTerm,
           lastIndex: wal.lastIndex,

@@ -86,7 +86,7 @@ describe('a look at a directory', () => {
 
 describe('of several logs', () => {
   const log = (...terms: readonly number[]): Survivor => ({
-    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), isRescued: false, lost: undefined, commit: 0 },
+    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
     lastTerm: terms.at(-1) ?? 0,
     lastIndex: terms.length,
     termAt: (index) => terms[index - 1],
@@ -197,7 +197,7 @@ describe('one that goes on alone', () => {
     expect(await makeSole(tool, rescue)).toBe('/m1/before-rescue');
     expect(contentOf('/m1/before-rescue')).toEqual(before);
     expect(await makeSole(tool, rescue)).toBe('/m1/before-rescue');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ isRescued: true });
+    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1/before-rescue' });
     await serve('/m1');
     expect(await makeSole(tool, rescue)).toBe('/m1/before-rescue.2');
     expect(disk.list('/m1/before-rescue.2')).toEqual(['member']);
@@ -242,11 +242,11 @@ describe('one that goes on alone', () => {
     const rescue = { ...options, copy: copyNameOf('/m1') };
     await makeSole(tool, rescue);
     const again = await readSurvivor(tool, '/m1', '');
-    expect({ ...again, termAt: undefined }).toEqual({ ...before, isRescued: true, termAt: undefined });
+    expect({ ...again, termAt: undefined }).toEqual({ ...before, rescuedFrom: '/m1.before-rescue', termAt: undefined });
     expect(again.termAt(6)).toBeUndefined();
     expect(await makeSole(tool, rescue)).toBe('/m1.before-rescue');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ isRescued: true, lastIndex: 5 });
+    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1.before-rescue', lastIndex: 5 });
     await serve('/m1');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ isRescued: false, lastIndex: 8, removed: { size: 2 } });
+    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ rescuedFrom: undefined, lastIndex: 8, removed: { size: 2 } });
   });
 });

@@ -29,7 +29,7 @@ const log = (id: bigint, terms: readonly number[], more: Partial<Survivor> = {})
   clusterId: 0xcn,
   members: three,
   removed: new Set(),
-  isRescued: false,
+  rescuedFrom: undefined,
   lost: undefined,
   lastTerm: terms.at(-1) ?? 0,
   lastIndex: terms.length,
@@ -114,7 +114,7 @@ Going on with m1 alone:
   });
 
   it('does not call members a majority of which one was rescued already', async () => {
-    logs = [log(1n, [1, 1], { isRescued: true }), log(2n, [1, 1])];
+    logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue' }), log(2n, [1, 1])];
     const { stdout } = await rescue(['/m1', '/m2', '--dry-run']);
     expect(stdout).toContain('m1: log up to index 2 of term 1, the newest (/m1, rescued already, and nothing was written since)\n');
     expect(stdout).not.toContain('majority');
@@ -299,6 +299,25 @@ describe('it is refused', () => {
       expect(await said()).toContain('It goes on without m1');
       leads(2);
       expect(await said()).toContain('but it was founded again without the data in /m1');
+      expect(made).toEqual([]);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('while members serve that this one has left: started with its data, it would end them', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 2 }));
+      running.on(Cluster.memberList, () => ({ members: three.map(({ id, name }) => ({ ID: id, name, clientURLs: served })) }));
+      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue.2' })];
+      expect(await said()).toMatch(/Do not start m1 with \/m1: .* Start it with the copy from before the rescue, \/m1\.before-rescue\.2: /);
+      // With writes of its own, its log may be longer than that of the others.
+      for (const terms of [[1], [1, 1, 2, 2]]) {
+        logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
+        expect(await said()).toMatch(/Do not start m1 with \/m1: .* Each side may have writes that the other lacks/);
+      }
       expect(made).toEqual([]);
     } finally {
       await running.close();
