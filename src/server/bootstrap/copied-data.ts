@@ -2,6 +2,8 @@
  * Refuses a data directory that is a copy, while the member that it was copied from runs. Two
  * processes with one id could vote for two leaders in one term, and acknowledge entries that only
  * one of them has.
+ *
+ * Also refuses data that was to be removed before a member joins, if the member would go on alone with it.
  */
 import type { Log } from '../../base/log.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
@@ -9,6 +11,7 @@ import { membersIn } from '../membership/conf-state.ts';
 import { clusterId as makeClusterId, idText } from '../membership/ids.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions } from './bootstrap-options.ts';
+import { otherUrls } from './joining.ts';
 
 /** How long to wait for an answer, ms: the machines of other members may be off. */
 const lookMs = 1000;
@@ -32,6 +35,10 @@ export async function refuseCopy({ config, remote, backend, paths, log }: Bootst
       endpoints: join.endpoints,
       'data-dir': paths.dataDir,
     });
+  // The store of a member that is still joining may contain only the founder.
+  const isSole = members.length === 1 && members[0]?.id === own.memberId;
+  if (remote !== undefined && isSole && config.initialClusterState === 'existing')
+    await refuseReplaced({ config, paths, log }, remote, own);
   // A copy of a single member disturbs nobody, unless it is going to join a cluster.
   if (remote?.whereRuns === undefined || (members.length < 2 && join === undefined)) return;
   const others = members.filter((m) => m.id !== own.memberId).flatMap((m) => m.peerUrls);
@@ -68,6 +75,30 @@ function checkJoined(found: MemberIdentity, own: MemberIdentity, { dataDir, log,
   throw new BootstrapError(
     `${dataDir} holds the data of another cluster (${idText(own.clusterId)}) than the one that --join names, and this member would go on there. ` +
       'To join, start it with an empty data directory; to go on with this data, leave out --join',
+  );
+}
+
+/**
+ * Refuses a member that is alone when its former cluster waits for a new one at its address. It has
+ * removed the others, so it would never hear that it was replaced, and clients would write to it.
+ */
+async function refuseReplaced(
+  { config, paths, log }: Pick<BootstrapOptions, 'config' | 'paths' | 'log'>,
+  remote: RemoteClusterSource,
+  { memberId, clusterId }: MemberIdentity,
+): Promise<void> {
+  const now = await membersNow(remote, otherUrls(config), clusterId);
+  if (now.length === 0 || now.some((m) => m.id === memberId)) return;
+  const added = now.find((m) => m.clientUrls.length === 0 && m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url)));
+  if (added !== undefined)
+    throw new BootstrapError(
+      `the cluster waits for a new member at ${added.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${idText(memberId)}, which has left that cluster and would go on alone. ` +
+        'To join, start with an empty data directory, and keep this one if clients have written there',
+    );
+  log.warn(
+    'this member goes on alone, and the cluster that it was to join runs without it: clients see other data here than there. ' +
+      'To join, start with an empty data directory, and keep this one if clients have written there',
+    { 'data-dir': paths.dataDir, 'peer-urls': now.flatMap((m) => m.peerUrls) },
   );
 }
 

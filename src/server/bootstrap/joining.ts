@@ -72,7 +72,7 @@ export async function othersWithData(options: BootstrapOptions, first: Founding)
 }
 
 /** Peer URLs of the initial cluster's other members, sorted. */
-function otherUrls(config: ServerConfig): string[] {
+export function otherUrls(config: ServerConfig): string[] {
   const urls: string[] = [];
   for (const [name, peerUrls] of config.initialCluster) if (name !== config.name) urls.push(...peerUrls);
   return urls.sort();

@@ -102,3 +102,23 @@ describe('with --join', () => {
     await start({ found: { memberId: 1n, clusterId: 7n } });
   });
 });
+
+describe('a member that went on alone, and is started to join its former cluster', () => {
+  const args = [
+    '--name=m1',
+    '--initial-advertise-peer-urls=http://10.0.0.1:2380',
+    '--initial-cluster=m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380',
+    '--initial-cluster-state=existing',
+  ];
+
+  it('is refused when that waits for a new member at its address', async () => {
+    await expect(start({ members: [one], now: [two, memberOf(3n, 'http://10.0.0.1:2380')], args })).rejects.toThrow(
+      /^the cluster waits for a new member at http:\/\/10\.0\.0\.1:2380, but copy holds the data of member 1, .*empty data directory/,
+    );
+  });
+
+  it('starts otherwise: its flags may be those of its first day', async () => {
+    await start({ members: [one], args });
+    for (const now of [[one, two], [two], [two, memberOf(3n, 'http://10.0.0.3:2380')]]) await start({ members: [one], now, args });
+  });
+});
