@@ -352,6 +352,8 @@ export interface VoteOptions {
   readonly waitMs?: number;
   /** Tells which members take part in the cluster. */
   readonly present?: () => Promise<readonly Presence[] | undefined>;
+  /** The peer URLs in this member's settings. */
+  readonly advertised?: readonly string[];
 }
 
 /**
@@ -360,7 +362,7 @@ export interface VoteOptions {
  * it, in both directions.
  */
 export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log, options: VoteOptions = {}): void {
-  const { waitMs = provenMs, present = () => Promise.resolve(undefined) } = options;
+  const { waitMs = provenMs, present = () => Promise.resolve(undefined), advertised } = options;
   if (!member.isLearner) return;
   const began = performance.now();
   let told = '';
@@ -374,7 +376,7 @@ export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log,
     const missing = await missingLink(member, present);
     if (missing !== undefined) {
       // A member that has just started is still connecting.
-      if (performance.now() - began >= connectMs) tell(missing);
+      if (performance.now() - began >= connectMs) tell(`${missing}${correctionText(member, advertised)}`);
       again();
       return;
     }
@@ -403,6 +405,13 @@ export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log,
   };
   const again = (): void => void setTimeout(() => void ask(), retryMs).unref();
   void ask();
+}
+
+/** Says how to change the peer URLs, if the settings have others by now than the cluster. */
+function correctionText({ cluster, memberId }: RunningServer['member'], advertised: readonly string[] | undefined): string {
+  const known = cluster.member(memberId)?.peerUrls;
+  if (advertised === undefined || known === undefined || sameUrls(known, advertised)) return '';
+  return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${idText(memberId)} --peer-urls=${advertised.join(',')}`;
 }
 
 /** Whether there is only one voter, and no third member running that will get a vote, too. */

@@ -119,7 +119,10 @@ export async function runServer(program: string, argv: readonly string[], env: N
     const { join } = server;
     if (join !== undefined) {
       const [{ becomeVoter }, { presentMembers }] = await Promise.all([import('./join.ts'), import('./missing-link.ts')]);
-      becomeVoter(started, log, { present: () => presentMembers({ config: { ...server, join }, env }) });
+      becomeVoter(started, log, {
+        present: () => presentMembers({ config: { ...server, join }, env }),
+        advertised: server.initialAdvertisePeerUrls,
+      });
     }
     const clock = new RealClock();
     keepHeapSmall();

@@ -128,8 +128,10 @@ describe('the vote of a learner', () => {
   const both = { reaches: true, isReached: true };
   const links = new Map<bigint, PeerLink>();
   let present: readonly Presence[] | undefined;
+  let advertised = ['http://late:2380'];
   afterEach(() => {
     links.clear();
+    advertised = ['http://late:2380'];
     present = undefined;
   });
   function askedIn(
@@ -154,7 +156,7 @@ describe('the vote of a learner', () => {
         setImmediate(() => done(answer === undefined ? undefined : new RpcError(answer)));
       },
     };
-    becomeVoter({ member } as unknown as RunningServer, log, { waitMs: 1200, present: () => Promise.resolve(present) });
+    becomeVoter({ member } as unknown as RunningServer, log, { waitMs: 1200, present: () => Promise.resolve(present), advertised });
     return { told, times: () => times };
   }
 
@@ -187,6 +189,15 @@ describe('the vote of a learner', () => {
     links.set(2n, { reaches: true, isReached: false });
     await expect.poll(() => told.at(-1)).toBe(`${back}${without}`);
     expect(times()).toBe(0);
+    links.clear();
+    await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+  });
+
+  it('is missing after a wrong peer URL was corrected in the flags alone, and the log says what else to do', async () => {
+    links.set(2n, { reaches: true, isReached: false });
+    advertised = ['http://right:2380'];
+    const { told } = asked(true, undefined);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
     links.clear();
     await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
   });
