@@ -1,10 +1,8 @@
 /** Checks the records of a segment that arrives in chunks of any length. */
 import { crc32c } from '../../base/crc32c.ts';
 import { recordHeader, recordTypeMax } from './format.ts';
-import { RowCopier } from './row-copier.ts';
+import { copierInputBytes, RowCopier } from './row-copier.ts';
 
-/** Chunks of at least this many bytes are worth copying to WebAssembly's memory. */
-const copiedBytesMin = 256;
 /** Undefined where there is no WebAssembly. All checks use the same memory, one after the other. */
 let copier: RowCopier | undefined;
 let isCopierMade = false;
@@ -33,18 +31,23 @@ export class RecordCheck {
   }
 
   push(chunk: Uint8Array): void {
-    for (let at = 0; at < chunk.length && !this.#isDamaged;) {
+    for (let at = 0; at < chunk.length; at += copierInputBytes) {
+      const part = chunk.subarray(at, at + copierInputBytes);
+      copier?.input.set(part);
+      this.#check(part);
+    }
+  }
+
+  /** Creates no object for a record, since a store has millions. The copier's input has the same bytes. */
+  #check(part: Uint8Array): void {
+    for (let at = 0; at < part.length && !this.#isDamaged;) {
       if (this.#headBytes < recordHeader) {
-        const part = chunk.subarray(at, at + recordHeader - this.#headBytes);
-        this.#head.set(part, this.#headBytes);
-        this.#headBytes += part.length;
-        at += part.length;
+        while (this.#headBytes < recordHeader && at < part.length) this.#head[this.#headBytes++] = part[at++] as number;
         if (this.#headBytes < recordHeader) return;
         this.#begin();
       } else {
-        const end = Math.min(chunk.length, at + this.#missing);
-        this.#crc =
-          copier !== undefined && end - at >= copiedBytesMin ? copier.crc32c(this.#crc, chunk, at, end) : crc32c(this.#crc, chunk, at, end);
+        const end = Math.min(part.length, at + this.#missing);
+        this.#crc = copier?.inputCrc(at, end, this.#crc) ?? crc32c(this.#crc, part, at, end);
         this.#missing -= end - at;
         at = end;
       }

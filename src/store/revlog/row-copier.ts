@@ -80,20 +80,9 @@ export class RowCopier {
     return true;
   }
 
-  /** Like `crc32c` of the base room, three times as fast for long values. Overwrites the input. */
-  crc32c(seed: number, bytes: Uint8Array, start: number, end: number): number {
-    let c = seed;
-    for (let at = start; at < end; at += copierInputBytes) {
-      const part = bytes.subarray(at, Math.min(end, at + copierInputBytes));
-      this.input.set(part);
-      c = this.#crc(inputAt, inputAt + part.length, c);
-    }
-    return c >>> 0;
-  }
-
-  /** The CRC-32C of bytes of the input. */
-  inputCrc(from: number, to: number): number {
-    return this.#crc(inputAt + from, inputAt + to, 0) >>> 0;
+  /** Like `crc32c` of the base room for bytes of the input, and three times as fast. */
+  inputCrc(from: number, to: number, seed = 0): number {
+    return this.#crc(inputAt + from, inputAt + to, seed) >>> 0;
   }
 
   /** Number of bytes in the output that were not passed on yet. */
