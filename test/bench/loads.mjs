@@ -1,13 +1,19 @@
 // The programs that load members, and what one run of one gives.
 import { spawn } from 'node:child_process';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { bin, cpuSeconds } from './members.mjs';
+import { bin, cpuSeconds, sleep, top } from './members.mjs';
 
 export const median = (values) => values.slice().sort((a, b) => a - b)[Math.floor(values.length / 2)];
 
-export function tool(name, argv) {
+/** The client library as it was built. */
+export const library = () => createRequire(import.meta.url)(join(top, 'dist/client.cjs'));
+
+/** @param signal  ends the program */
+export function tool(name, argv, signal) {
   return new Promise((resolve, reject) => {
     const child = spawn(join(bin, name), argv, { stdio: ['ignore', 'pipe', 'pipe'] });
+    signal?.addEventListener('abort', () => child.kill('SIGKILL'));
     let out = '';
     child.stdout.on('data', (d) => (out += d));
     child.stderr.on('data', (d) => (out += d));
@@ -21,7 +27,7 @@ export function tool(name, argv) {
     }, 50);
     child.on('close', (code) => {
       clearInterval(poll);
-      if (code !== 0) reject(new Error(`${name} ${argv.join(' ')}: exit ${code}\n${out.slice(-2000)}`));
+      if (code !== 0 && signal?.aborted !== true) reject(new Error(`${name} ${argv.join(' ')}: exit ${code}\n${out.slice(-2000)}`));
       else resolve({ out, cpu });
     });
   });
@@ -65,3 +71,32 @@ export const put = (members, total, clients, conns) =>
     '--val-size=256',
     '--key-space-size=100000',
   );
+
+const quantile = (list, q) => list.toSorted((a, b) => a - b)[Math.floor((list.length - 1) * q)] ?? NaN;
+
+/** Measures a put and a get every `probeMs` for as long as `work` takes. @returns its seconds and figures, and the p99 of both in ms */
+export async function beside(client, probeMs, work) {
+  let isOver = false;
+  const follow = async (call) => {
+    const times = [];
+    while (!isOver) {
+      const begun = performance.now();
+      await call();
+      times.push(performance.now() - begun);
+      await sleep(Math.max(0, probeMs - times.at(-1)));
+    }
+    return quantile(times, 0.99);
+  };
+  const probes = [follow(() => client.put('probe', 'x')), follow(() => client.get('probe'))];
+  for (const probe of probes) probe.catch(() => undefined);
+  const begun = performance.now();
+  let figures;
+  try {
+    figures = await work();
+  } finally {
+    isOver = true;
+  }
+  const seconds = (performance.now() - begun) / 1000;
+  const [put, get] = await Promise.all(probes);
+  return { s: seconds, ...figures, put, get };
+}

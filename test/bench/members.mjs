@@ -1,11 +1,10 @@
 // The members that a benchmark drives: one or three processes of etcd or of tsetcd, with or without TLS, and what they cost.
-import { execFile, execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, openSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { freePorts } from '../support/free-ports.mjs';
 
 export const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
@@ -17,6 +16,8 @@ const { TSETCD_PROGRAM: single } = process.env;
 export const node = process.env.TSETCD_NODE ?? process.execPath;
 const ticksPerSecond = 100;
 const startMaxMs = 120_000;
+/** Pause between two looks at a member that joins. */
+const lookMs = 50;
 
 const freePort = async () => (await freePorts(1))[0];
 
@@ -48,7 +49,10 @@ export class Member {
     this.peer = `http://127.0.0.1:${await freePort()}`;
   }
   /** Starts it and waits for its first healthy answer. */
-  async start(cluster, extra) {
+  start(cluster, extra) {
+    return this.run(this.command(cluster, extra));
+  }
+  command(cluster, extra) {
     const flags = [
       ...['--name', this.name, '--data-dir', this.dir, '--listen-client-urls', this.url, '--advertise-client-urls', this.url],
       ...['--listen-peer-urls', this.peer, '--initial-advertise-peer-urls', this.peer, '--initial-cluster', cluster],
@@ -59,16 +63,28 @@ export class Member {
         ? [node, ...this.nodeFlags, this.program ?? join(top, 'bin/tsetcd')]
         : [resolve(single)];
     const words = this.kind === 'etcd' ? [join(bin, 'etcd')] : [...ours, 'server'];
-    await this.run([...words, ...flags]);
+    return [...words, ...flags];
+  }
+  /** A call by the JSON gateway, in which ids and indexes are texts. */
+  async ask(path, request = {}) {
+    const response = await fetch(`${this.url}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) });
+    if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
+    return response.json();
+  }
+  status() {
+    return this.ask('maintenance/status');
   }
   isHealthy() {
     return healthy(this.url);
   }
-  async run([program, ...words]) {
+  spawn([program, ...words]) {
     const log = openSync(this.log, 'a');
-    const begun = performance.now();
     this.child = spawn(program, words, { stdio: ['ignore', log, log] });
     this.exited = new Promise((r) => this.child.once('exit', r));
+  }
+  async run(command) {
+    const begun = performance.now();
+    this.spawn(command);
     while (!(await this.isHealthy())) {
       if (!this.runs)
         throw new Error(
@@ -123,35 +139,29 @@ export class Cluster {
     await Promise.all(this.members.map(this.startOne));
     return performance.now() - begun;
   }
-  /** An empty learner joins, until it has applied all that there was at the beginning; then it goes again. */
+  /** An empty learner joins, until it has applied all that there was at the beginning. @returns a function that removes it */
   async join() {
     const [first] = this.members;
     const learner = new Member(this.kind, 'learner', this.dir, first.scheme, [], first.program);
     await learner.takePorts();
-    // This process also measures the latency of other calls, so it must not wait for a tool.
-    const ctl = async (endpoint, ...words) =>
-      (await promisify(execFile)(join(bin, 'etcdctl'), [`--endpoints=${endpoint}`, ...words, '-w', 'json'])).stdout;
-    const applied = async (endpoint) => JSON.parse(await ctl(endpoint, 'endpoint', 'status'))[0].Status.raftAppliedIndex;
-    const wanted = await applied(first.endpoint);
-    // The id has 64 bits, more than a number of JSON.parse.
-    const added = await ctl(first.endpoint, 'member', 'add', 'learner', '--learner', `--peer-urls=${learner.peer}`);
-    const id = BigInt(/"member":\{"ID":(\d+)/.exec(added)?.[1] ?? 0).toString(16);
+    const { raftAppliedIndex: wanted } = await first.status();
+    const { member } = await first.ask('cluster/member/add', { peerURLs: [learner.peer], isLearner: true });
+    const all = [...this.members, learner].map((m) => `${m.name}=${m.peer}`).join(',');
     // A learner never becomes healthy: it answers no linearizable read.
-    const started = learner.start(`${first.name}=${first.peer},learner=${learner.peer}`, ['--initial-cluster-state=existing']);
-    started.catch(() => undefined);
-    try {
-      for (let there = 0; there < wanted; await sleep(200)) {
-        try {
-          there = await applied(learner.endpoint);
-        } catch (error) {
-          if (!learner.runs) throw error;
-        }
+    learner.spawn(learner.command(all, ['--initial-cluster-state=existing']));
+    this.learner = learner;
+    for (let there = 0; there < Number(wanted); await sleep(lookMs)) {
+      try {
+        there = Number((await learner.status()).raftAppliedIndex);
+      } catch (error) {
+        if (!learner.runs) throw error;
       }
-      await ctl(first.endpoint, 'member', 'remove', id);
-    } finally {
+    }
+    return async () => {
+      await first.ask('cluster/member/remove', { ID: member.ID });
       await learner.stop('SIGKILL');
       rmSync(learner.dir, { recursive: true, force: true });
-    }
+    };
   }
   get endpoints() {
     return this.members.map((m) => (this.tls ? m.url : m.endpoint)).join(',');
@@ -190,6 +200,7 @@ export class Cluster {
     for (const m of this.members) rmSync(m.dir, { recursive: true, force: true });
   }
   async remove() {
+    await this.learner?.stop('SIGKILL');
     await this.stop('SIGKILL');
     rmSync(this.dir, { recursive: true, force: true });
   }

@@ -3,10 +3,9 @@
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { etcdctl, tool } from './loads.mjs';
+import { beside, etcdctl, library, tool } from './loads.mjs';
 import { sleep, top } from './members.mjs';
 
 const value = randomBytes(512).toString('hex');
@@ -22,38 +21,8 @@ const scattered = (i) => (Math.imul(i, 2654435761) >>> 0).toString(16).padStart(
 const inOrder = (i) => i.toString(16).padStart(8, '0');
 const nameOf = (folder, i, order) => `/registry/${folder}/namespace/${order(i)}`;
 
-const quantile = (list, q) => list.toSorted((a, b) => a - b)[Math.floor((list.length - 1) * q)] ?? NaN;
-
-/** Measures single calls for as long as `work` takes. */
-async function beside(client, prefix, work) {
-  let isOver = false;
-  const follow = async (call) => {
-    const times = [];
-    while (!isOver) {
-      const begun = performance.now();
-      await call();
-      times.push(performance.now() - begun);
-      await sleep(Math.max(0, probeMs - times.at(-1)));
-    }
-    return quantile(times, 0.99);
-  };
-  const probes = [follow(() => client.put('probe', 'x')), follow(() => client.get('probe'))];
-  for (const probe of probes) probe.catch(() => undefined);
-  const begun = performance.now();
-  let figures;
-  try {
-    figures = await work();
-  } finally {
-    isOver = true;
-  }
-  const seconds = (performance.now() - begun) / 1000;
-  const [put, get] = await Promise.all(probes);
-  const all = { s: seconds, ...figures, put, get };
-  return Object.fromEntries(Object.entries(all).map(([name, v]) => [`${prefix} ${name}`, v]));
-}
-
 async function fill(m, client, { folder, from, to, order }) {
-  const { op } = createRequire(import.meta.url)(join(top, 'dist/client.cjs'));
+  const { op } = library();
   const before = m.writtenMB();
   let next = from;
   const write = async () => {
@@ -115,12 +84,13 @@ export const scale = {
   scale: {
     once: true,
     async run(m, { keys, seconds = 60 }) {
-      const { connect } = createRequire(import.meta.url)(join(top, 'dist/client.cjs'));
+      const { connect } = library();
       const client = connect({ endpoints: m.endpoints.split(',') });
       const half = Math.round(keys / 2);
       const figures = {};
       const phase = async (name, work) => {
-        const found = await beside(client, name, work);
+        const all = Object.entries(await beside(client, probeMs, work));
+        const found = Object.fromEntries(all.map(([field, v]) => [`${name} ${field}`, v]));
         console.error(
           Object.entries(found)
             .map(([field, v]) => `${field} ${v.toFixed(1)}`)
@@ -147,7 +117,9 @@ export const scale = {
         );
         rmSync(file, { force: true });
         if (m.kind === 'tsetcd') await backups(m, client, { keys, phase });
-        await phase('join', () => m.join());
+        let leave;
+        await phase('join', async () => void (leave = await m.join()));
+        await leave();
       } finally {
         await client.close();
       }

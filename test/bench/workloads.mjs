@@ -2,6 +2,7 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { catchUp } from './catch-up.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, node, sleep, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
@@ -155,6 +156,7 @@ export function workloadsFor(count) {
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
     'three-put-1000': { members: 3, warm: (m) => put(m, count(50_000), 1000, 100), run: (m) => put(m, many, 1000, 100) },
     ...muchAtOnce(count),
+    ...catchUp(count),
     ...peers(count),
     ...scale,
     // Puts by 1000 callers inside the process, no network (in-process.mjs).

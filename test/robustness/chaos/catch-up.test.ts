@@ -1,17 +1,14 @@
-// A member far behind catches up by a snapshot while the others are written to, and the leader's puts go on much as before. Here the small form; the whole one
-// beside a real etcd (50,000 entries behind; an empty member and 1M keys under 2,000 puts/s; some minutes, 3 GB of disk):
-// TSETCD_CATCH_UP=full TSETCD_CATCH_UP_KINDS=etcd,tsetcd npm test chaos/catch-up
+// A member far behind catches up by a snapshot while the others are written to, and the leader's puts go on much as before.
+// `npm run bench -- catch-up` measures the same with large stores, beside a real etcd.
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { memoryOf, mb } from '../../support/figures.ts';
-import { type MemberProcess, reference, run, until } from '../../support/member.ts';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { type MemberProcess, until } from '../../support/member.ts';
 import { quantile } from './experiment.ts';
 
-const full = process.env['TSETCD_CATCH_UP'] === 'full';
-const kinds = (process.env['TSETCD_CATCH_UP_KINDS'] ?? 'tsetcd').split(',') as Kind[];
-const seconds = full ? 8 : 2;
+const putsPerSecond = 200;
+const args = ['--log-level', 'info', '--snapshot-count', '1000', '--snapshot-catchup-entries', '500'];
 
 /** Puts at a fixed rate, whether or not the ones before are answered. */
 class PutLoad {
@@ -58,7 +55,7 @@ class PutLoad {
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-describe.each(kinds)('%s', (kind) => {
+describe('catching up', () => {
   let cluster: ProcessCluster | undefined;
   let load: PutLoad | undefined;
   afterEach(async () => {
@@ -68,11 +65,11 @@ describe.each(kinds)('%s', (kind) => {
   });
 
   /** What `begin` sets off ends when `member` has all that the leader has applied. */
-  async function measured(what: string, leader: MemberProcess, rate: number, begin: () => Promise<MemberProcess>): Promise<void> {
-    const puts = (load = new PutLoad(leader.endpoint, rate));
-    await sleep(full ? 2000 : 200);
+  async function besidePuts(leader: MemberProcess, begin: () => Promise<MemberProcess>): Promise<void> {
+    const puts = (load = new PutLoad(leader.endpoint, putsPerSecond));
+    await sleep(200);
     const before = performance.now();
-    await sleep(seconds * 1000);
+    await sleep(2000);
     const started = performance.now();
     const member = await begin();
     const status = (m: MemberProcess): Promise<{ readonly raftAppliedIndex: number } | undefined> =>
@@ -80,13 +77,11 @@ describe.each(kinds)('%s', (kind) => {
         .client(m)
         .call(rpc.Maintenance.status, {}, { timeoutMs: 2000 })
         .catch(() => undefined);
-    let peak = 0;
     await until(
       'the member to catch up',
       async () => {
         const [a, b] = [await status(leader), await status(member)];
-        peak = Math.max(peak, memoryOf(member.pid).rssAnon);
-        return a !== undefined && b !== undefined && b.raftAppliedIndex > a.raftAppliedIndex - rate / 2;
+        return a !== undefined && b !== undefined && b.raftAppliedIndex > a.raftAppliedIndex - putsPerSecond / 2;
       },
       180_000,
     );
@@ -95,13 +90,7 @@ describe.each(kinds)('%s', (kind) => {
     await puts.stop();
     load = undefined;
     expect(puts.failed, JSON.stringify([...puts.errors])).toBeLessThan(puts.done.length / 100);
-    const ms = (all: readonly number[], share: number): string => quantile(all, share).toFixed(1);
-    console.log(
-      `${kind}, ${what}, ${rate} puts/s: caught up in ${((ended - started) / 1000).toFixed(1)} s; put p50 ${ms(calm, 0.5)} to ${ms(busy, 0.5)} ms, ` +
-        `p99 ${ms(calm, 0.99)} to ${ms(busy, 0.99)} ms (${(quantile(busy, 0.99) / quantile(calm, 0.99)).toFixed(2)} times), slowest ${ms(calm, 1)} to ${ms(busy, 1)} ms; ` +
-        `the member's memory at most ${mb(peak)} MB`,
-    );
-    // Of the slowest a busy machine has its own; the middle one waits for nothing but the leader's disk and one follower's.
+    // The slowest puts depend on the machine's load; the median one waits for nothing but the leader's disk and one follower's.
     expect(quantile(busy, 0.5)).toBeLessThan(20 + 5 * quantile(calm, 0.5));
     expect(member.log).toContain('applied snapshot');
     const { isLearner } = await cluster!.client(member).status();
@@ -121,63 +110,27 @@ describe.each(kinds)('%s', (kind) => {
     await cluster!.client(member).put('caught/up', 'x');
   }
 
-  const benchmark = async (m: MemberProcess, total: number): Promise<void> => {
-    const r = await run(
-      reference('benchmark') ?? '',
-      [
-        'put',
-        `--endpoints=${m.endpoint}`,
-        '--conns=20',
-        '--clients=200',
-        `--total=${total}`,
-        '--key-size=16',
-        '--val-size=256',
-        '--key-space-size=50000',
-      ],
-      { timeoutMs: 300_000 },
-    );
-    expect(r.code).toBe(0);
-  };
-
   it('a member that was away', async () => {
-    const small = ['--snapshot-count', '1000', '--snapshot-catchup-entries', '500'];
-    const there = (cluster = await ProcessCluster.start({
-      kinds: [kind, kind, kind],
-      args: ['--log-level', 'info', ...(full ? [] : small)],
-    }));
+    const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
     const leader = await there.leader();
     const away = there.members.find((m) => m !== leader) as MemberProcess;
     await there.client(leader).put('x', 'x');
     await away.stop('SIGKILL');
-    if (full) await benchmark(leader, 50_000);
-    else {
-      const client = there.client(leader);
-      for (let i = 0; i < 8; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`away/${n}`, `${i}`)));
-    }
-    await measured(full ? '50,000 entries behind' : '1,600 entries behind', leader, full ? 2000 : 200, async () => {
+    const client = there.client(leader);
+    for (let i = 0; i < 8; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`away/${n}`, `${i}`)));
+    await besidePuts(leader, async () => {
       away.spawn();
       return Promise.resolve(away);
     });
   }, 400_000);
 
   it('a member that has nothing', async () => {
-    const small = ['--snapshot-count', '1000', '--snapshot-catchup-entries', '500'];
-    const there = (cluster = await ProcessCluster.start({
-      kinds: [kind, kind, kind],
-      args: ['--log-level', 'info', '--quota-backend-bytes', '8589934592', ...(full ? [] : small)],
-    }));
+    const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
     const leader = await there.leader();
     const client = there.client(leader);
-    if (full) {
-      const r = await run(reference('load') ?? '', ['-endpoints', leader.endpoint, 'fill', '-keys', '1000000'], { timeoutMs: 300_000 });
-      expect(r.code, r.stderr).toBe(0);
-      // Past the last raft snapshot that the fill has made.
-      await benchmark(leader, 20_000);
-    } else {
-      for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
-    }
-    await measured(full ? 'empty beside 1M keys' : 'empty beside 4,000 keys', leader, full ? 2000 : 200, async () => {
-      const joiner = await there.joiner('m3', kind, async (url) => {
+    for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
+    await besidePuts(leader, async () => {
+      const joiner = await there.joiner('m3', 'tsetcd', async (url) => {
         // Members connected for less than five seconds count as unhealthy.
         await until('the learner to be added', () =>
           client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).then(
