@@ -138,7 +138,7 @@ export class RevisionTimes {
     this.#clocks = new ClocksFile({ disk, log, dir, thread: this.#thread });
     this.#stretches = upTo(this.#clocks.read(), this.table.last);
     // Earlier versions did not store by which clock the times were taken.
-    const first = Math.max(2, this.table.blocks[0]?.first ?? Infinity);
+    const first = Math.max(2, this.table.first);
     if (first <= this.table.last && first < (this.#stretches[0]?.first ?? Infinity))
       this.#stretches = [{ first, boot: '', offsetMs: 0, sinceMs: neverMs }, ...this.#stretches];
     this.#clockBefore = this.#stretches.at(-1);
@@ -238,6 +238,8 @@ export class RevisionTimes {
   /** Looks for the first revision whose time is missing. @returns false if it was not found yet, or there is none */
   findMissing(): boolean {
     for (let i = 0; i < runsSearched && this.missingFrom !== undefined; i++) {
+      // Earlier revisions were compacted.
+      this.missingFrom = Math.max(this.missingFrom, this.table.first);
       const found = this.table.stretch(this.missingFrom);
       if (found?.run.time === 0) return true;
       this.missingFrom = found === undefined ? undefined : found.last + 1;

@@ -59,7 +59,7 @@ export function filled(from: TimesTable, other: TimesTable): Generator<void, Tim
     for (let first = run.first; first <= end;) {
       const found = other.stretch(first);
       into.begin(found === undefined ? { ...run, first } : { first, time: found.run.time, user: found.run.user ?? run.user });
-      first = (found?.last ?? end) + 1;
+      first = first < other.first ? other.first : (found?.last ?? end) + 1;
       yield;
     }
   });

@@ -26,6 +26,11 @@ export class TimesTable {
     return this.#blocks;
   }
 
+  /** The oldest revision that the table covers, which is not 1 after compactions; Infinity if it is empty. */
+  get first(): number {
+    return this.#blocks[0]?.first ?? Infinity;
+  }
+
   /** The blocks that contain a revision or a later one. */
   blocksFrom(revision: number): readonly RunBlock[] {
     return this.#blocks.slice(Math.max(0, lastUpTo(this.#blocks, revision)));

@@ -163,6 +163,18 @@ it('forgets the revisions that a compaction removed, once there are many', () =>
   upkeep.stop();
 });
 
+it('asks for missing times after those of the first revisions were forgotten', () => {
+  const place = new Place();
+  place.times.table.begin({ first: 30, time: 900, user: 'bob' });
+  place.other = new TimesTable();
+  place.other.add(50, 1000, 'ann');
+  place.times.opened(50);
+  const upkeep = place.start([1n, 2n, 3n]);
+  place.pass();
+  expect(place.times.of(40)).toEqual({ time: 1000, user: 'ann' });
+  upkeep.stop();
+});
+
 it('asks a member again when more is missing, although another one is away', () => {
   const place = new Place();
   place.other = new TimesTable();

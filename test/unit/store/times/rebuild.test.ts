@@ -56,6 +56,16 @@ it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (
   }
 });
 
+it('unknown times are filled from a member that has forgotten those of the first revisions', () => {
+  const table = new TimesTable();
+  table.add(50, 0, undefined);
+  const other = new TimesTable();
+  other.begin({ first: 30, time: 1000, user: 'ann' });
+  other.last = 45;
+  const result = finished(filled(table, other), () => undefined);
+  expect([29, 30, 45, 46].map((revision) => result.find(revision)?.time)).toEqual([0, 1000, 1000, 0]);
+});
+
 it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays known: seed %i', (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
