@@ -6,7 +6,7 @@ import type { CallLayer } from './layer.ts';
 export interface Written {
   /** Undefined if only the user is known. */
   readonly time: Date | undefined;
-  /** Empty without authentication, and for keys that ended with their lease. */
+  /** Empty without authentication, and for keys whose lease expired or was revoked by root. */
   readonly user: string;
 }
 

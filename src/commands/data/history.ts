@@ -58,7 +58,7 @@ export const history: CommandSpec = {
   summary: 'Show what a key was',
   about: [
     'Shows each change of a key that the store still has, the oldest first: revision, put or delete, version and value. What was compacted is gone; the pair as compaction left it is shown.',
-    'On a terminal, or with --times, it also shows when (UTC) and as which user each was written. Members of tsetcd know that, an etcd does not.',
+    'On a terminal, or with --times, it also shows when (UTC) and as which user each was written. Members of tsetcd know that, an etcd does not. A deletion has no user if the lease of the key expired, or root revoked it.',
     'With --from it reads backups instead of the cluster, and so goes behind compactions. Times are then those of `backup run --continuous`, for an etcd too.',
     'With `-w jsonl` each change is one line of JSON, with `-w grid` there is a table.',
   ],

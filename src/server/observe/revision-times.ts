@@ -13,6 +13,7 @@ import { converted } from '../../store/times/rebuild.ts';
 import type { Run } from '../../store/times/run-block.ts';
 import { encodeTimes, TimesFile } from '../../store/times/times-file.ts';
 import type { TimesTable } from '../../store/times/times-table.ts';
+import { rootUser } from '../auth/bucket-auth-store.ts';
 import {
   type ClockId,
   type ClockStretch,
@@ -45,7 +46,7 @@ const pause = new Uint8Array(0);
 export interface Written {
   /** Seconds since 1970; 0 if unknown. */
   readonly time: number;
-  /** Empty without authentication, or if unknown. */
+  /** Empty without authentication, if a lease expired or root revoked it, or if unknown. */
   readonly user: string;
 }
 
@@ -180,7 +181,7 @@ export class RevisionTimes {
     } else if (!entry.isLate || !this.#isNext(time))
       this.#stretches = withStretch(this.#stretches, { ...manyClocks, first: revision, sinceMs: neverMs });
     if (time === 0) this.#misses(revision);
-    this.table.add(revision, time, header?.username ?? '');
+    this.table.add(revision, time, userOf(request));
   }
 
   /** The time of this revision is unknown here, but other members may tell it later. */
@@ -496,4 +497,13 @@ export class RevisionTimes {
     this.#file.close();
     this.#thread.close();
   }
+}
+
+/**
+ * The user who wrote a request. Leaders revoke expired leases as root, also those of etcd, so that
+ * name does not show that anybody revoked a lease.
+ */
+function userOf({ header, leaseRevoke }: InternalRaftRequest): string {
+  const user = header?.username ?? '';
+  return leaseRevoke !== undefined && user === rootUser ? '' : user;
 }

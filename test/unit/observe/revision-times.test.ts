@@ -140,6 +140,18 @@ describe('times of revisions', () => {
     ]);
   });
 
+  it('name no user for a lease that expired, although the leader revokes it as root', () => {
+    const life = new Life();
+    const revoke = (revision: number, username: string): void => {
+      const request = { ...InternalRaftRequest.create(), header: { ID: 1n, username, authRevision: 0 }, leaseRevoke: { ID: 7n } };
+      life.times.applied(revision, request, { isLate: false, proposedAt: () => undefined });
+    };
+    life.write('root');
+    revoke(3, 'root');
+    revoke(4, 'ann');
+    expect([2, 3, 4].map((revision) => life.times.of(revision).user)).toEqual(['root', '', 'ann']);
+  });
+
   it('of what another program wrote in between are unknown', () => {
     const life = new Life();
     life.write('ann');
