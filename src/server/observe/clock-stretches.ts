@@ -40,6 +40,13 @@ export const isSameClock = (a: ClockId, b: ClockId): boolean => a.boot === b.boo
 /** Whether a clock was ahead of what it shows now. If it was behind instead, the machine may only have been paused. */
 export const wasAhead = ({ boot, offsetMs }: ClockId, now: ClockId): boolean => boot === now.boot && offsetMs > now.offsetMs + skewMs;
 
+/**
+ * Whether a stretch only continues the one before. It does not if it is the first to tell since when a
+ * revision existed, as that of the first write to a restored store does.
+ */
+export const continues = (before: ClockStretch, clock: ClockId, sinceMs: number): boolean =>
+  isSameClock(before, clock) && (before.sinceMs < neverMs || sinceMs >= neverMs);
+
 /** The stretches that have a revision up to this one. */
 export const upTo = (list: readonly ClockStretch[], revision: number): readonly ClockStretch[] =>
   list.filter(({ first }) => first <= revision);
@@ -48,7 +55,7 @@ export const upTo = (list: readonly ClockStretch[], revision: number): readonly 
 export function withStretch(list: readonly ClockStretch[], stretch: ClockStretch): readonly ClockStretch[] {
   const before = upTo(list, stretch.first - 1);
   const last = before.at(-1);
-  if (last === undefined || !isSameClock(last, stretch)) return [...before, stretch].slice(-stretchesMax);
+  if (last === undefined || !continues(last, stretch, stretch.sinceMs)) return [...before, stretch].slice(-stretchesMax);
   return before.length === list.length ? list : before;
 }
 
@@ -76,4 +83,4 @@ export const trustedFrom = (list: readonly ClockStretch[], first: number, clock:
   merged(list.map((one) => (one.first >= first ? { ...one, ...clock } : one)));
 
 const merged = (list: readonly ClockStretch[]): readonly ClockStretch[] =>
-  list.filter((one, i) => i === 0 || !isSameClock(list[i - 1] as ClockStretch, one));
+  list.filter((one, i) => i === 0 || !continues(list[i - 1] as ClockStretch, one, one.sinceMs));

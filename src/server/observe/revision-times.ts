@@ -17,6 +17,7 @@ import { rootUser } from '../auth/bucket-auth-store.ts';
 import {
   type ClockId,
   type ClockStretch,
+  continues,
   isSameClock,
   manyClocks,
   neverMs,
@@ -176,7 +177,7 @@ export class RevisionTimes {
     const time = entry.isLate ? this.#timeOfLate(entry, header?.ID ?? 0n) : Math.floor(wallMs / 1000);
     if (!entry.isLate && !this.isApart) {
       const newest = this.#stretches.at(-1);
-      const goesOn = newest !== undefined && newest.first < revision && isSameClock(newest, id);
+      const goesOn = newest !== undefined && newest.first < revision && continues(newest, id, sinceMs);
       if (!goesOn) this.#stretches = withStretch(this.#stretches, { ...id, first: revision, sinceMs });
     } else if (!entry.isLate || !this.#isNext(time))
       this.#stretches = withStretch(this.#stretches, { ...manyClocks, first: revision, sinceMs: neverMs });
