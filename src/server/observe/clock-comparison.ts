@@ -11,6 +11,7 @@
  *
  * 5. Of two members that are certain, the one that was told of a revision earlier is right: what the other
  *    was told since they had last compared is in doubt, because its link or the member itself was slow.
+ *    New times are compared with those of all members, since several may be slow.
  *
  * What remains in doubt is refused.
  */
@@ -192,7 +193,10 @@ export class ClockComparison {
    */
   isClear(members: number): boolean {
     const round = this.#round;
-    return round !== undefined && isMost(round.near + 1, members) && (round.doubt === undefined || round.isRight !== undefined);
+    if (round === undefined || !isMost(round.near + 1, members)) return false;
+    if (round.doubt !== undefined) return round.isRight !== undefined;
+    // A member that agrees may have been reached late, too.
+    return round.isLate || round.last <= this.#times.comparedUpTo;
   }
 
   /**

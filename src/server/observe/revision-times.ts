@@ -267,6 +267,10 @@ export class RevisionTimes {
     this.#rightUpTo = revision;
   }
 
+  get comparedUpTo(): number {
+    return this.#comparedUpTo;
+  }
+
   /** The revision up to which the next times are to be compared with those of other members. */
   get comparable(): number {
     let last = this.#comparedUpTo;

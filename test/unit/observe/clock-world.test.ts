@@ -40,7 +40,8 @@ describe('members of which some have a wrong clock', () => {
   });
 });
 
-it.each([1, 2, 3])('members that are reached late without noticing it correct their times, seed %i', (seed) => {
+// With seeds 13 and 533, the first member that is asked has late times, too.
+it.each([1, 2, 3, 13, 533])('members that are reached late without noticing it correct their times, seed %i', (seed) => {
   const world = new ClockWorld({ seed, members: 3, wrongClocks: 0, slowLinks: true });
   world.run(rounds);
   expect(world.wrong, world.events.join('\n')).toEqual([]);
