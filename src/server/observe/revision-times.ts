@@ -12,7 +12,7 @@ import type { Log } from '../../base/log.ts';
 import { converted } from '../../store/times/rebuild.ts';
 import type { Run } from '../../store/times/run-block.ts';
 import { encodeTimes, TimesFile } from '../../store/times/times-file.ts';
-import type { TimesTable } from '../../store/times/times-table.ts';
+import { TimesTable } from '../../store/times/times-table.ts';
 import { rootUser } from '../auth/bucket-auth-store.ts';
 import {
   type ClockId,
@@ -145,6 +145,14 @@ export class RevisionTimes {
       this.#stretches = [{ first, boot: '', offsetMs: 0, sinceMs: neverMs }, ...this.#stretches];
     this.#clockBefore = this.#stretches.at(-1);
     this.newestIdMs = isNew || this.#file.idMs > 0 ? this.#file.idMs : undefined;
+  }
+
+  /** Forgets all times and users, since they belong to another store. Call this before `opened`. */
+  discard(): void {
+    if (this.table.last === 0) return;
+    this.table = new TimesTable();
+    this.#stretches = [];
+    this.save();
   }
 
   /** Call this when the store was opened, or replaced by a snapshot from the leader. */

@@ -65,6 +65,9 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
   const replicated = openState({ server, store, backend, memberId, clusterId }, undo);
   const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
   cluster.forceOut(forcedOutAhead(forcedOutBy(server.disk, parts.paths.memberDir, log), state.raftInitial));
+  const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
+  // No leader has written to a new or restored log. Times are then left from data that it has replaced.
+  if ((entries.at(-1)?.Term ?? snapshotTerm) <= 1) times.discard();
   times.opened(kv.currentRev);
   // The start has used the received database that it needed. The remaining ones may take as much
   // space as the store, and the leader would send a newer one.
@@ -72,7 +75,6 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
   const side = makePeerSide(parts);
   undo.push(() => side?.close());
   const transport = server.transport ?? side?.transport ?? nullTransport;
-  const { entries, snapshotIndex } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
   // A member that joins gets everything from the others.
   const isCompared = transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !servedBefore(store, memberId);

@@ -58,6 +58,20 @@ describe('a member that was away for long', () => {
   });
 });
 
+it('a member whose log and store were replaced does not keep the times of the old ones', async () => {
+  const disk = new FaultyDisk(clock);
+  const old = await startOn(disk);
+  await old.client.put('k', 'v');
+  await old.stop();
+  const again = await startOn(disk);
+  expect(again.server.times.of(2).time).toBeGreaterThan(0);
+  await again.stop();
+  for (const dir of ['snap', 'wal']) disk.removeTree(`data/member/${dir}`);
+  const member = await startOn(disk);
+  expect(member.server.times.of(2).time).toBe(0);
+  await member.stop();
+});
+
 describe('a start that fails', () => {
   it('leaves the directory to the next one, and no disk thread', async () => {
     const disk = new FaultyDisk(clock);
