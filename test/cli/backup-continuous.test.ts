@@ -193,6 +193,16 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await backup('show', 'newest')).toBe('newest\nlatest\n');
   });
 
+  it('shows the changes behind a backup that has the revision of another one', async () => {
+    await client.put('quiet', '1');
+    const following = await follow('--to=quiet');
+    await commandLine(['backup', 'run', '--to=quiet'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    await client.put('quiet', '2');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    const past = await commandLine(['history', 'quiet', '--from=quiet'], { cwd: place.dir });
+    expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2'], '']);
+  });
+
   it('says which changes are missing in a place that was copied incompletely', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {

@@ -98,6 +98,8 @@ class KeyReader implements KeyPast {
   #reached = 0;
   /** Revisions whose changes are missing or damaged. The next backup may still have them. */
   #gaps: { readonly from: number; readonly to: number }[] = [];
+  /** For each line, the revision after which it had no further changes. */
+  readonly #lineEnds = new Map<string, number>();
 
   constructor(all: Opened, keys: KeyRing, key: Uint8Array) {
     this.#all = all;
@@ -111,11 +113,13 @@ class KeyReader implements KeyPast {
    */
   async read(backup: Entry, all: readonly Entry[]): Promise<void> {
     const revision = revisionOf(backup);
-    if (revision <= this.#reached && this.#gaps.every(({ from }) => from > revision)) return;
-    await this.#readRows(backup);
-    if (backup.line === undefined || revision < this.#reached) return;
-    let after: number | undefined = revision;
+    if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup);
+    // The changes of its line may lead further, even if the backup itself has nothing new.
+    const { line } = backup;
+    if (line === undefined || this.#lineEnds.get(line) === this.#reached) return;
+    let after: number | undefined = this.#reached;
     while (after !== undefined) after = await this.#readChanges({ ...backup, revision: after }, all);
+    this.#lineEnds.set(line, this.#reached);
   }
 
   /**
