@@ -203,6 +203,23 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2'], '']);
   });
 
+  it('reads a backup within the namespace in which `apply` writes', async () => {
+    const following = await follow('--to=teams');
+    await client.put('team/settings/a', 'own');
+    const { revision } = (await client.put('settings/b', 'foreign')).header;
+    await client.put('team/settings/a', 'broken');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const inTeam = (words: string[], stdin = ''): ReturnType<typeof commandLine> =>
+      commandLine([...words, '--namespace=team/'], { ...options, stdin });
+    const show = ['backup', 'show', 'settings/', '--from=teams', `--revision=${revision}`];
+    expect((await inTeam(show)).stdout).toBe('settings/a\nown\n');
+    const past = await inTeam(['history', 'settings/a', '--from=teams', '-w', 'jsonl', '--utf8']);
+    expect(past.stdout.match(/"key":"[^"]*"/g)).toEqual(['"key":"settings/a"', '"key":"settings/a"']);
+    await inTeam(['apply', '-f', '-', '--prune=settings/'], (await inTeam([...show, '-w', 'json'])).stdout);
+    expect(await client.listText('team/')).toEqual(new Map([['team/settings/a', 'own']]));
+  });
+
   it('says which changes are missing in a place that was copied incompletely', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {

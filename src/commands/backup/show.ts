@@ -53,7 +53,10 @@ export const show: CommandSpec = {
       try {
         await check(all, file, entry, past.revision);
         const content = past.storeIn(file);
-        const pairs = pairsIn(content, prefix);
+        const { namespace } = inv;
+        const pairs = pairsIn(content, Buffer.concat([namespace, prefix]))
+          .map((kv) => ({ ...kv, key: kv.key.subarray(namespace.length) }))
+          .filter(({ key }) => key.length > 0);
         const times = new Map(pairs.some((kv) => kv.lease !== 0n) ? leasesIn(content) : []);
         all.quiet();
         if (format !== 'json' && format !== 'jsonl')

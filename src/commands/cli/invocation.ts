@@ -185,12 +185,17 @@ export class Invocation {
     return this.#client;
   }
 
+  /** The prefix of `--namespace`; empty without one. Call `readEnvironment` first. */
+  get namespace(): Uint8Array {
+    return toBytes(this.flags.has('namespace') ? this.flags.string('namespace') : '');
+  }
+
   /** Applies `--namespace` to a client. */
   async within(client: Client): Promise<Client> {
-    const prefix = this.flags.has('namespace') ? this.flags.string('namespace') : '';
-    if (prefix === '') return client;
+    const prefix = this.namespace;
+    if (prefix.length === 0) return client;
     const { withNamespace } = await import('../../client/namespace.ts');
-    return withNamespace(client, toBytes(prefix));
+    return withNamespace(client, prefix);
   }
 
   /** @throws CommandError for an unknown format */

@@ -44,9 +44,11 @@ async function inCluster(inv: Invocation, key: Uint8Array, limit: number): Promi
 
 async function inBackups(inv: Invocation, key: Uint8Array, limit: number): Promise<Found> {
   const { keyPast } = await import('../backup/continuous/key-past.ts');
-  const { changes, known } = await keyPast(inv, key);
+  const { changes, known } = await keyPast(inv, Buffer.concat([inv.namespace, key]));
   const [first, last] = [inv.flags.int('from-rev'), inv.flags.int('to-rev') || Infinity];
-  const steps = changes.filter(({ kv }) => kv.modRevision >= first && kv.modRevision <= last);
+  const steps = changes
+    .filter(({ kv }) => kv.modRevision >= first && kv.modRevision <= last)
+    .map((change) => ({ ...change, kv: { ...change.kv, key } }));
   return { steps: limit > 0 ? steps.slice(-limit) : steps, known };
 }
 
