@@ -242,6 +242,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
       expect([shown.stdout, shown.stderr]).toEqual(['copied\n2\n', expect.stringContaining(missing)]);
     }
     expect((await without(third, 'backup', 'verify')).stdout).toContain(missing);
+    expect((await without(third, 'history', 'copied')).stderr).toContain(missing);
     expect((await without(second, 'backup', 'verify')).code).toBe(1);
     const past = await without(second, 'history', 'copied');
     expect([past.code, past.stdout.match(/\d$/gm)]).toEqual([0, ['1', '3']]);
@@ -376,6 +377,22 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
       ['PUT', false],
     ]);
     expect(await backup('verify')).toMatch(/^changes from revision \d+ to \d+: sound$/m);
+  });
+
+  it('says that a key was deleted, when the deletion was compacted before a backup had it', async () => {
+    const first = await follow('--to=unseen');
+    const { revision } = (await client.put('unseen', '1')).header;
+    expect(await first.end('SIGTERM'), first.told).toBe(0);
+    const told = async (key: string): Promise<string> => (await commandLine(['history', key, '--from=unseen'], { cwd: place.dir })).stderr;
+    expect(await told('unseen')).toBe('');
+    await client.delete('unseen');
+    await client.put('seen', '1');
+    await client.call(KV.compact, { revision: revision + 2, physical: true });
+    await commandLine(['backup', 'run', '--to=unseen'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    expect(await told('unseen')).toBe(`the key was deleted by revision ${revision + 2}: no backup of this history has that change\n`);
+    expect(await told('seen')).not.toContain('deleted');
+    // Later tests continue the usual place, which the compaction has overtaken.
+    await (await new Following(place.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
   });
 
   it('takes no backup of a cluster whose disk was set back for one behind which the lost changes lead on', async () => {

@@ -16,13 +16,14 @@ import type { KeyRing } from '../key-ring.ts';
 import { type Opened, withPlace } from '../open-place.ts';
 import { check } from '../restore.ts';
 import { historyId } from '../trace.ts';
-import { linesIn } from './line.ts';
+import { linesIn, readStates } from './line.ts';
 import { behindGap, isPruned, revisionOf } from './reach.ts';
 import { readChanges, snapshotIn } from './past-of.ts';
 import { ChangesBroken } from './moment.ts';
 import type { Moment } from './past.ts';
 import type { ChangedRow } from './records.ts';
 import { Scratch } from './scratch.ts';
+import { missingEnd } from './shortfall.ts';
 
 export interface KeyPast {
   /** Sorted from oldest to newest. */
@@ -38,7 +39,8 @@ export interface KeyPast {
 export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
   return withPlace(inv, 'from', async (all) => {
     const { backups, place, quiet } = all;
-    const catalogue = await backups.readCatalogue(place);
+    const files = await place.list();
+    const catalogue = await backups.readCatalogue(place, files);
     const wanted = { atMs: undefined, nowMs: Date.now(), clusterId: inv.flags.string('cluster-id') };
     const name = inv.flags.string('backup');
     const newest = name === '' ? backups.choose(catalogue, place.name, wanted) : await backups.namedEntry(place, name);
@@ -62,6 +64,11 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
     reader.close();
     if (!hasRead) throw first;
     reader.changes.sort((a, b) => a.kv.modRevision - b.kv.modRevision);
+    for (const [line, state] of await readStates(place, files)) {
+      const isUnread = state.revision > reader.reached && used.some((e) => e.line === line);
+      const missing = isUnread ? await missingEnd(place, line, state) : undefined;
+      if (missing !== undefined) reader.faults.push(missing);
+    }
     quiet();
     for (const fault of reader.faults) stderr(`${fault}\n`);
     const before = backups.lastBefore(catalogue, newest);
@@ -71,6 +78,9 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
       stderr(`${what} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
     }
     if (hasGap(reader.changes)) stderr('some changes between these are missing: no backup of this history has them\n');
+    const last = reader.changes.at(-1);
+    if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
+      stderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
     return reader;
   });
 }
@@ -89,6 +99,8 @@ class KeyReader implements KeyPast {
   readonly known = new Map<number, Written>();
   /** Why some changes could not be read. */
   readonly faults: string[] = [];
+  /** The highest revision of a backup that has no row of the key; 0 if there is none. */
+  absentAt = 0;
   readonly #all: Opened;
   readonly #keys: KeyRing;
   readonly #key: Uint8Array;
@@ -113,7 +125,7 @@ class KeyReader implements KeyPast {
    */
   async read(backup: Entry, all: readonly Entry[]): Promise<void> {
     const revision = revisionOf(backup);
-    if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup);
+    if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup, all);
     // The changes of its line may lead further, even if the backup itself has nothing new.
     const { line } = backup;
     if (line === undefined || this.#lineEnds.get(line) === this.#reached) return;
@@ -157,7 +169,7 @@ class KeyReader implements KeyPast {
     }
   }
 
-  async #readRows(backup: Entry): Promise<void> {
+  async #readRows(backup: Entry, all: readonly Entry[]): Promise<void> {
     const { place } = this.#all;
     this.#keys.check(backup);
     const file = await openBackup(place, backup, this.#keys, this.#last);
@@ -165,15 +177,28 @@ class KeyReader implements KeyPast {
       await check(this.#all, file, backup, undefined, this.#last);
       const { difference } = file;
       // The rows of the whole backup were read already, unless that was removed or is damaged.
-      const hasOlder = difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0;
+      // But only all rows show that the key is gone, so read them if no later backup may be read.
+      const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
+      const hasOlder = difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
       const rows = snapshotIn(hasOlder ? difference.snapshot : file).rows();
-      for (let row = rows.next(); row !== undefined; row = rows.next()) if (this.#lacks(row.main)) this.#add(row.main, row);
+      let hasKey = false;
+      for (let row = rows.next(); row !== undefined; row = rows.next()) {
+        if (!equalBytes(KeyValue.decode(row.value).key, this.#key)) continue;
+        hasKey = true;
+        if (this.#lacks(row.main)) this.#add(row.main, row);
+      }
+      if (!hasKey && !hasOlder) this.absentAt = revisionOf(backup);
       this.#reached = Math.max(this.#reached, revisionOf(backup));
       // Later backups have no more of these changes, since compactions only go on.
       this.#gaps = this.#gaps.filter(({ to }) => to > revisionOf(backup));
     } finally {
       file.close();
     }
+  }
+
+  /** The last revision that was read. */
+  get reached(): number {
+    return this.#reached;
   }
 
   close(): void {
