@@ -220,6 +220,29 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await client.listText('team/')).toEqual(new Map([['team/settings/a', 'own']]));
   });
 
+  it('passes no earlier state off as that of a time whose changes are gone, though a later backup follows', async () => {
+    const revisions: number[] = [];
+    let at = '';
+    for (const value of ['1', '2', '3']) {
+      const following = await follow('--to=holed', ...(value === '3' ? ['--every=1s'] : []));
+      if (value === '3') await following.ready(/^following/m);
+      revisions.push((await client.put('holed', value)).header.revision);
+      expect(await following.end('SIGTERM'), following.told).toBe(0);
+      if (value === '2') at = `--at=${new Date().toISOString()}`;
+    }
+    const dir = join(place.dir, 'holed');
+    const without = (revision = 0): ReturnType<typeof commandLine> => {
+      for (const name of readdirSync(dir)) if (name.endsWith(`-${revision}.changes`)) rmSync(join(dir, name));
+      return commandLine(['backup', 'show', 'holed', '--from=holed', at], { cwd: place.dir });
+    };
+    const [first, second] = revisions;
+    const holed = await without(second);
+    expect([holed.code, holed.stderr]).toEqual([1, expect.stringContaining(`changes from revision ${second} to ${second} are missing`)]);
+    // This is what `--keep` leaves.
+    const pruned = await without(first);
+    expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
+  });
+
   it('says which changes are missing in a place that was copied incompletely', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {

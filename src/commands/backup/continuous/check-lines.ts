@@ -3,7 +3,7 @@ import { type BackupError, placeErrorText } from '../backup-error.ts';
 import type { Entry } from '../catalogue.ts';
 import type { Place, Stored } from '../place.ts';
 import { linesIn, readStates } from './line.ts';
-import { behindGap, isPruned, Reach, revisionOf } from './reach.ts';
+import { isPruned, Reach, revisionOf } from './reach.ts';
 import { readWhole } from './past.ts';
 import { parsePiece } from './piece.ts';
 import { missingEnd } from './shortfall.ts';
@@ -49,9 +49,10 @@ export async function* checkLines(place: Place, files: readonly Stored[], entrie
     for (const base of bases) {
       if (revisionOf(base) <= reached) continue;
       reached = reach.of(base);
-      const next = behindGap(pieces, reached, bases);
-      if (next !== undefined && !isPruned(base, reached, bases))
-        faults.push(`changes from revision ${reached + 1} to ${next.from - 1} are missing`);
+      const next = pieces.find(({ from }) => from > reached + 1);
+      if (next === undefined || isPruned(base, reached, bases)) continue;
+      const to = Math.min(next.from - 1, ...bases.map(revisionOf).filter((revision) => revision > reached));
+      faults.push(`changes from revision ${reached + 1} to ${to} are missing`);
     }
     for (const { name } of pieces)
       try {
@@ -59,7 +60,8 @@ export async function* checkLines(place: Place, files: readonly Stored[], entrie
       } catch (error) {
         if ((await place.stat(name)) !== undefined) faults.push(placeErrorText(error as BackupError));
       }
-    const text = `changes from revision ${revisionOf(first) + 1} to ${last}`;
+    const from = isPruned(first, reach.of(first), bases) ? (pieces[0]?.from ?? 0) : 0;
+    const text = `changes from revision ${Math.max(from, revisionOf(first) + 1)} to ${last}`;
     yield { isSound: faults.length === 0, text: `${text}: ${faults.length === 0 ? 'sound' : faults.join('; ')}` };
   }
 }

@@ -8,7 +8,7 @@ import { historyId } from '../trace.ts';
 import { linesIn } from './line.ts';
 import { Changes, type LateChanges, type Moment, PieceDamaged } from './past.ts';
 import type { PieceName } from './piece.ts';
-import { nextAfter, Reach, revisionOf, wayFrom } from './reach.ts';
+import { isPruned, nextAfter, Reach, revisionOf, wayFrom } from './reach.ts';
 import type { Scratch } from './scratch.ts';
 
 /** Whether a backup still contains the state at an earlier revision. */
@@ -84,13 +84,20 @@ function neededFor(way: readonly PieceName[], entry: Entry, { revision, atMs }: 
  * @param reached  the last revision that can be reached
  * @param others  other bases of the line
  */
-function outOfReach(pieces: readonly PieceName[], reached: number, others: readonly Entry[], { atMs }: Moment): PieceName | undefined {
+function outOfReach(
+  entry: Entry,
+  pieces: readonly PieceName[],
+  reached: number,
+  others: readonly Entry[],
+  { atMs }: Moment,
+): PieceName | undefined {
   const beyond = pieces.find((piece) => piece.to > reached);
   const later = others.map(revisionOf).filter((revision) => revision > reached);
   if (beyond === undefined || (atMs === undefined && later.length > 0)) return undefined;
   // Pieces that `--keep` removed are no gap: a later base contains their changes, and the next
   // piece continues from it.
-  return beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to) ? undefined : beyond;
+  const continues = beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
+  return continues && isPruned(entry, reached, others) ? undefined : beyond;
 }
 
 /** In how many pieces after the moment the TTLs of its leases are looked for. */
@@ -190,7 +197,7 @@ export async function changesFrom(entry: Entry, { files, moment, ...rest }: Chan
         : new ChangesBroken(fault.message, entry, reached);
     if (pieces.every((piece) => piece.to <= reached)) return changes;
     const others = (await readCatalogue(rest.place, files)).entries.filter((e) => e.line === entry.line);
-    const beyond = outOfReach(pieces, reached, others, moment);
+    const beyond = outOfReach(entry, pieces, reached, others, moment);
     if (beyond === undefined) return changes;
     if (fault !== undefined) throw new ChangesBroken(fault.message, entry, reached);
     throw new ChangesMissing(

@@ -111,8 +111,9 @@ export async function pastOf(inv: Invocation, { place, tool, quiet }: Opened, en
     const missing = state && (await missingEnd(place, entry.line ?? '', state));
     if (missing !== undefined) stderr(`${missing}\n`);
     else if (state !== undefined && moment.atMs !== undefined) {
-      // A run that was killed may have noted its state before it made the backup.
-      const untilMs = Math.max(entry.timeMs, state.timeMs);
+      // The state tells nothing about changes that end earlier, as after `--keep`. And a run that was
+      // killed may have noted its state before it made the backup.
+      const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
       if (moment.atMs > untilMs) stderr(`the backup reaches up to ${time(untilMs)}: later changes are not in it\n`);
     }
     return {

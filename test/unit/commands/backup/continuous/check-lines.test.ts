@@ -36,7 +36,10 @@ it('misses changes between others, although a later backup leads on', async () =
       bases,
     ),
   ).toEqual(['false changes from revision 2 to 50: changes from revision 11 to 20 are missing']);
+  const upToBase = 'false changes from revision 2 to 50: changes from revision 11 to 30 are missing';
+  expect(await said([[2, 10], [31, 50]], bases)).toEqual([upToBase]); // prettier-ignore
+  expect(await said([[2, 10], [41, 50]], bases)).toEqual([`${upToBase}; changes from revision 31 to 40 are missing`]); // prettier-ignore
   // `--keep` has removed the changes before the later one, or is about to.
-  expect(await said([[31, 50]], bases)).toEqual([sound]);
-  expect(await said([[11, 30], [31, 50]], bases)).toEqual([sound]); // prettier-ignore
+  expect(await said([[31, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
+  expect(await said([[11, 30], [31, 50]], bases)).toEqual(['true changes from revision 11 to 50: sound']); // prettier-ignore
 });
