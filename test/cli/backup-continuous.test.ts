@@ -243,6 +243,24 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
   });
 
+  it('takes the changes of the run that went on, of two that made the first backups at once', async () => {
+    // Neither sees the backup of the other.
+    await client.put('pair', '1');
+    const longer = await follow('--to=pair');
+    const shorter = await follow('--to=pair-other');
+    await client.put('pair', '2');
+    expect(await shorter.end('SIGTERM'), shorter.told).toBe(0);
+    const endedMs = Date.now();
+    await until('the next second', () => Date.now() > endedMs + 1000);
+    await client.put('pair', '3');
+    expect(await longer.end('SIGTERM'), longer.told).toBe(0);
+    cpSync(join(place.dir, 'pair-other'), join(place.dir, 'pair'), { recursive: true });
+    const read = async (...words: string[]): Promise<string> =>
+      (await commandLine([...words, 'pair', '--from=pair'], { cwd: place.dir })).stdout;
+    expect([await read('backup', 'show'), await read('backup', 'show', '--at=0s')]).toEqual(['pair\n3\n', 'pair\n3\n']);
+    expect((await read('history')).match(/\d$/gm)).toEqual(['1', '2', '3']);
+  });
+
   it('says which changes are missing in a place that was copied incompletely', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {

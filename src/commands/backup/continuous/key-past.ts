@@ -17,7 +17,7 @@ import { type Opened, withPlace } from '../open-place.ts';
 import { check } from '../restore.ts';
 import { historyId } from '../trace.ts';
 import { linesIn, readStates } from './line.ts';
-import { behindGap, isPruned, revisionOf } from './reach.ts';
+import { behindGap, isPruned, Reach, revisionOf } from './reach.ts';
 import { readChanges, snapshotIn } from './past-of.ts';
 import { ChangesBroken } from './moment.ts';
 import type { Moment } from './past.ts';
@@ -43,10 +43,16 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
     const catalogue = await backups.readCatalogue(place, files);
     const wanted = { atMs: undefined, nowMs: Date.now(), clusterId: inv.flags.string('cluster-id') };
     const name = inv.flags.string('backup');
-    const newest = name === '' ? backups.choose(catalogue, place.name, wanted) : await backups.namedEntry(place, name);
+    const newest =
+      name === ''
+        ? new Reach(files, wanted.nowMs + backups.clocksDifferMs).latest(catalogue, backups.choose(catalogue, place.name, wanted))
+        : await backups.namedEntry(place, name);
     const keys = await keyRingOf(inv, backups);
     const reader = new KeyReader(all, keys, key);
-    const same = catalogue.entries.filter((e) => historyId(e) === historyId(newest));
+    const isOwn = (e: Entry): boolean => historyId(e) === historyId(newest);
+    // The first base of a line may have a history of its own: see `Reach.latest`.
+    const lines = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
+    const same = catalogue.entries.filter((e) => isOwn(e) || lines.has(e.line ?? ''));
     const sound = same.filter((e) => e.corrupt !== true);
     let hasRead = false;
     let first: unknown;

@@ -11,7 +11,7 @@
 import type { Catalogue, Entry } from '../catalogue.ts';
 import { clocksDifferMs } from '../make.ts';
 import type { Stored } from '../place.ts';
-import { historyId } from '../trace.ts';
+import { areOne, historyId } from '../trace.ts';
 import { linesIn, piecesBehind } from './line.ts';
 import type { PieceName } from './piece.ts';
 
@@ -59,6 +59,17 @@ export function behindGap(pieces: readonly PieceName[], reached: number, bases: 
 export const isPruned = (base: Entry, reached: number, bases: readonly Entry[]): boolean =>
   reached === revisionOf(base) && bases.some((one) => revisionOf(one) > reached);
 
+/** Whether another machine may have backed up the same cluster just before `later`: see `areOne`. */
+function mayBePair({ trace: a, ...earlier }: Entry, { trace: b, ...later }: Entry): boolean {
+  const apartMs = later.timeMs - earlier.timeMs;
+  if (a === undefined || b === undefined || earlier.clusterId !== later.clusterId || apartMs < 0 || apartMs > clocksDifferMs) return false;
+  const [first, second] = [
+    { ...earlier, trace: a },
+    { ...later, trace: b },
+  ];
+  return areOne(first, second) || areOne(second, first);
+}
+
 export class Reach {
   readonly #lines: ReadonlyMap<string, readonly PieceName[]>;
   readonly #nowMs: number;
@@ -101,14 +112,19 @@ export class Reach {
    * Returns the newest backup of the same history whose changes lead to a later state than the
    * chosen one; if there is none, the chosen one. If that is of a corrupt member, a sound backup
    * whose changes lead equally far is better.
+   *
+   * Two machines that make the first backups at the same moment begin a history each. The other
+   * history counts only if its changes went on for longer, which those of a lost cluster never do.
    */
   latest({ entries }: Catalogue, chosen: Entry, atMs = Infinity): Entry {
     let [latest, end] = [chosen, this.#end(chosen, atMs)];
     for (const one of entries) {
+      const isSame = historyId(one) === historyId(chosen);
       const isSounder = latest.corrupt === true && one.corrupt !== true;
-      if (one.line === undefined || one.timeMs > atMs || historyId(one) !== historyId(chosen)) continue;
+      if (one.line === undefined || one.timeMs > atMs || !(isSame || mayBePair(one, chosen))) continue;
       if ((one.corrupt === true && latest.corrupt !== true) || (end.timeMs > atMs && !isSounder)) continue;
       const its = this.#end(one, atMs);
+      if (!isSame && its.timeMs <= end.timeMs) continue;
       // If a member was forced to continue from an older state, the changes of an earlier run may
       // have higher revisions although they are older.
       const slackMs = latest.line === undefined ? clocksDifferMs : 0;
