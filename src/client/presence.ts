@@ -14,6 +14,7 @@ import type { Knock } from './knock.ts';
 import { linksOf, withoutFormerLeaders } from './links.ts';
 import { parseEndpoint } from './options.ts';
 import { idOf, isAnswer, isLeader, knowsLeader, ownMetrics, type Sighting, sourceOf } from './sighting.ts';
+import { unheardOf } from './unheard.ts';
 import { addressOf } from './visit.ts';
 
 /** A member, and whether it runs. */
@@ -81,7 +82,7 @@ function hasSplitOff(leader: Sighting, members: readonly Member[], sightings: re
 
 /**
  * @param later  what was seen a moment later: only a connection that is still missing then is lost. A
- * member that was just started has none yet
+ * member that was just started has none yet. It also shows whether the leader hears a member
  */
 export function presenceOf(
   members: readonly Member[],
@@ -89,7 +90,8 @@ export function presenceOf(
   knocks: readonly Knock[],
   later: readonly Sighting[] = seenFirst,
 ): MemberPresence[] {
-  const ids = members.map((m) => m.ID);
+  const unheard = unheardOf(members, seenFirst, later);
+  const ids = members.map((m) => m.ID).filter((id) => !unheard.includes(id));
   const sightings = withoutFormerLeaders(seenFirst);
   const [links, linksLater] = [linksOf(ids, sightings), linksOf(ids, withoutFormerLeaders(later))];
   const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(hostOf(url))));
@@ -117,9 +119,11 @@ export function presenceOf(
       if (at.status !== undefined) return as('serves', true, '');
       return as('refuses', leads ?? seen, at.trouble?.text ?? '');
     }
+    const isUnheard = unheard.includes(m.ID);
     // etcd's peers report a hung process as connected, since its system still accepts connections.
     if (seen !== false && perhaps.some((s) => s.trouble?.hangs === true))
-      return { ...as('unknown', undefined, 'it accepts connections, but does not answer'), hangs: true };
+      return { ...as('unknown', isUnheard ? false : undefined, 'it accepts connections, but does not answer'), hangs: true };
+    if (seen === true && isUnheard) return as('unknown', false, 'it does not answer, and the leader hears nothing from it');
     if (seen === true) return as('unreachable', true, 'it cannot be reached from here, but its peers are connected with it');
     const doors = knocks.filter((k) => m.peerURLs.includes(k.url));
     // When the members run on several machines, a loopback address leads to this machine, and says

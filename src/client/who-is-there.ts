@@ -12,6 +12,7 @@ import { spareOf } from './spare.ts';
 import { type MemberPresence, presenceOf } from './presence.ts';
 import { idOf, isAnswer, type Sighting } from './sighting.ts';
 import { signIn } from './sign-in.ts';
+import { doubtedOf, unheardMs } from './unheard.ts';
 import { addressOf, type Looking, type Visit, visit } from './visit.ts';
 
 /** Longest wait for one answer, ms. */
@@ -23,6 +24,8 @@ const lookMsDefault = 3_000;
 const graceMs = 500;
 /** How long a missing connection between two members is given to come back, ms. */
 const reconnectMs = 1_000;
+/** Pause between two readings that show whether the leader hears a member, ms: some heartbeats. */
+const listenMs = 250;
 /** Maximum number of addresses that are checked; a longer list is a mistake. */
 const addressesMax = 64;
 
@@ -76,6 +79,7 @@ export async function whoIsThere(options: ClientOptions, more: HealthOptions = {
   const known = more.members === undefined ? await membersOf(client, lookMs) : { members: more.members, clusterId: more.clusterId };
   if (more.members === undefined && isProxyList(known.members)) throw new RpcError(proxyStatus);
   const early: Visit[] = [];
+  const beganMs = performance.now();
   const visiting = visitAll(known.members, looking, (v) => early.push(v));
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([visiting, new Promise((resolve) => (timer = setTimeout(resolve, graceMs)))]);
@@ -87,11 +91,20 @@ export async function whoIsThere(options: ClientOptions, more: HealthOptions = {
   const now = more.members === undefined ? await membersNow(client, known.clusterId, visits, lookMs) : undefined;
   if (now !== undefined && idsOf(now.members) !== idsOf(known.members)) return whoIsThere(options, { ...more, ...now });
   const others = (await visiting).filter((v) => !ofCluster(v));
-  const health = withOthers(healthOf(known.members, visits, await knocking), known.members, others);
-  if (health.members.every((m) => m.apartFrom === undefined)) return health;
-  await new Promise((resolve) => setTimeout(resolve, reconnectMs));
-  const later = await Promise.all(visits.filter((v) => v.metrics !== undefined).map((v) => visit(v.endpoint, v.given, looking)));
-  return withOthers(healthOf(known.members, visits, await knocking, later.map(aged)), known.members, others);
+  const knocks = await knocking;
+  const lookAgain = async (afterMs: number): Promise<Visit[]> => {
+    await new Promise((resolve) => setTimeout(resolve, afterMs));
+    const shown = visits.filter((v) => v.metrics !== undefined);
+    return (await Promise.all(shown.map((v) => visit(v.endpoint, v.given, looking)))).map(aged);
+  };
+  const isApart = healthOf(known.members, visits, knocks).members.some((m) => m.apartFrom !== undefined);
+  let later = isApart ? await lookAgain(reconnectMs) : visits;
+  while (doubtedOf(known.members, visits, later).length > 0) {
+    const isLast = performance.now() - beganMs > unheardMs;
+    later = await lookAgain(listenMs);
+    if (isLast) break;
+  }
+  return withOthers(healthOf(known.members, visits, knocks, later), known.members, others);
 }
 
 /** Says of a member that does not answer whether another cluster does so in its place. */

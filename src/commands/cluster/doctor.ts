@@ -24,7 +24,7 @@ export const doctor: CommandSpec = {
   about: [
     'Looks at the given endpoints and at all members that these know: addresses and names, certificates, clocks, majority, versions, space, disks, network, history, users. Each finding says what is wrong and what to do. It only reads, and is done within seconds, even if members are away.',
     'Exits with 0 when nothing is wrong, with 1 for warnings, with 2 when something is critical, and with 3 when the members could not be looked at: what monitoring systems know from Nagios. The first line sums up. What could not be looked at, for lack of a permission or of metrics, is listed as unseen.',
-    'Timeouts of heartbeats and elections, and passwords that are easy to guess, cannot be seen from outside.',
+    'Timeouts of heartbeats and elections, and passwords that are easy to guess, cannot be seen from outside. Two followers that run etcd report a connection for up to a quarter of an hour after a firewall has begun to drop it.',
   ],
   examples: [
     { command: 'doctor', about: 'the cluster of the given endpoints' },

@@ -195,3 +195,41 @@ it('voters of which nobody knows anything are no spare', () => {
   expect(spareOf([voter(true), voter(false), voter(false)])).toBe(-1);
   expect(spareOf([voter(true), voter(true), voter(true), voter(true, true)])).toBe(1);
 });
+
+/** Members 1, the leader, and 2; the leader has received so many bytes from 2 and 3. */
+const withBytes = (from2: number, from3: number, leaderIsConnected: 0 | 1 = 1): Sighting[] => [
+  answers(
+    1,
+    1,
+    'etcd_server_id{server_id="1"} 1',
+    'etcd_server_is_leader 1',
+    connected(1, 2, 1),
+    connected(1, 3, leaderIsConnected),
+    `etcd_network_peer_received_bytes_total{From="2"} ${from2}`,
+    `etcd_network_peer_received_bytes_total{From="3"} ${from3}`,
+  ),
+  answers(2, 1, connected(2, 1, 1), connected(2, 3, 1)),
+  trouble(3, 'silent'),
+];
+const healthBetween = (first: readonly Sighting[], later: readonly Sighting[]): ReturnType<typeof healthOf> =>
+  healthOf(
+    [member(1), member(2), member(3)],
+    first.map((s) => ({ ...s, given: true })),
+    [door(3, 'silent')],
+    later,
+  );
+
+it.each([1, 0] as const)('a member that the leader does not hear is missed, though peers report a connection (leader: %i)', (active) => {
+  const { members, spare } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
+  expect(spare).toBe(0);
+  expect(members[2]).toMatchObject({ presence: 'unknown', takesPart: false, mayLive: true });
+  expect(members.map((m) => m.apartFrom)).toEqual([undefined, undefined, undefined]);
+});
+
+it.each([
+  ['the leader hears it', withBytes(900, 900)],
+  ['the leader has heard nobody meanwhile', withBytes(100, 100)],
+  ['the leader does not answer again', withBytes(900, 100).slice(1)],
+])('a member that only its peers reach takes part when %s', (_, later) => {
+  expect(healthBetween(withBytes(100, 100), later)).toMatchObject({ spare: 1, members: [{}, {}, { presence: 'unreachable' }] });
+});

@@ -6,10 +6,10 @@ import type { MemberLine } from '../../../client/cluster-health.ts';
 import { parseEndpoint } from '../../../client/options.ts';
 import { printable, toBytes } from '../../text/quote.ts';
 import type { MemberPresence } from '../../../client/presence.ts';
-import { sourceOf } from '../../../client/sighting.ts';
 import { addressOf, type Visit } from '../../../client/visit.ts';
 import { type ClusterHealth, healthOf } from '../../../client/who-is-there.ts';
 import type { Facts } from './facts.ts';
+import { laterOf } from './pace.ts';
 import { remedyLine } from './remedy-line.ts';
 
 export type Severity = 'warning' | 'critical';
@@ -50,7 +50,7 @@ export class Case {
     }
     this.met = [...met.values()];
     const members = facts.members ?? this.met.map(({ id, status, visit }) => memberOf(id, status, visit));
-    this.health = healthOf(members, facts.visits, facts.knocks ?? [], laterOf(facts));
+    this.health = healthOf(members, facts.visits, facts.knocks ?? [], laterOf(facts.visits, facts.paces ?? []));
     this.revision = Math.max(0, ...this.met.map(({ status }) => status.header?.revision ?? 0));
   }
 
@@ -151,14 +151,6 @@ export class Case {
       };
     });
   }
-}
-
-/** The visits with the metrics that were read last. */
-function laterOf({ visits, paces = [] }: Facts): readonly Visit[] {
-  return visits.map((v) => {
-    const metrics = paces.find((p) => p.member === sourceOf(v.metrics))?.metrics;
-    return metrics === undefined ? v : { ...v, metrics };
-  });
 }
 
 /** A member that answered, for when nobody could list the members. */

@@ -124,7 +124,7 @@ export async function look(options: LookOptions): Promise<Facts> {
       if (url.startsWith('https:') && door === 'open' && certificate === undefined)
         unseen.push(`the certificate that ${url} shows other members: the handshake failed`);
     // Before the hashes, which load the members.
-    const paces = await pacesOf(visits, looking, { sinceMs, disks, isStalled });
+    const paces = await pacesOf(visits, looking, { sinceMs, disks, isStalled, listed: members });
     const read = await hashesOf(visits, looking, unseen);
     return {
       nowMs: Date.now(),

@@ -3,6 +3,7 @@
  * two readings are compared. A member notes the way to the others only twice a minute, so reads are
  * timed that a majority has to confirm.
  */
+import type { Member } from '../../../api/gen/etcdserverpb.ts';
 import { KV } from '../../../api/gen/methods.ts';
 import { RpcError } from '../../../api/status.ts';
 import { utf8 } from '../../../base/bytes.ts';
@@ -11,6 +12,7 @@ import { reasonOf } from '../../../client/errors.ts';
 import { Metrics } from '../../../client/metrics-text.ts';
 import { ownMetrics, sourceOf } from '../../../client/sighting.ts';
 import { parseEndpoint } from '../../../client/options.ts';
+import { doubtedOf } from '../../../client/unheard.ts';
 import { lookByHttp, type Looking, type Visit } from '../../../client/visit.ts';
 
 /** How long the disks are watched, ms; repeated while a few slow operations prove nothing yet. */
@@ -54,14 +56,28 @@ export function slowDisk({ metrics, before }: Pace, limits: DiskLimits): (SlowDi
   return found.find((f) => f.isSure) ?? found[0];
 }
 
-/**
- * @param visits  with the first reading of the metrics
- * @param sinceMs  when that was done, by `performance.now`
- */
+/** The visits with the metrics that were read last. */
+export function laterOf(visits: readonly Visit[], paces: readonly Pace[]): readonly Visit[] {
+  return visits.map((v) => {
+    const metrics = paces.find((p) => p.member === sourceOf(v.metrics))?.metrics;
+    return metrics === undefined ? v : { ...v, metrics };
+  });
+}
+
+interface PaceOptions {
+  /** When the metrics were first read, by `performance.now`. */
+  readonly sinceMs: number;
+  readonly disks: readonly DiskLimits[];
+  readonly isStalled: boolean;
+  /** The members of the cluster: the rounds go on while the leader has not heard one of them. */
+  readonly listed?: readonly Member[] | undefined;
+}
+
+/** @param visits  with the first reading of the metrics */
 export async function pacesOf(
   visits: readonly Visit[],
   looking: Looking,
-  { sinceMs, disks, isStalled }: { readonly sinceMs: number; readonly disks: readonly DiskLimits[]; readonly isStalled: boolean },
+  { sinceMs, disks, isStalled, listed = [] }: PaceOptions,
 ): Promise<Pace[]> {
   const members = new Map(visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])));
   const measured = [...members].map(async ([member, v]) => ({
@@ -75,7 +91,8 @@ export async function pacesOf(
     await new Promise((resolve) => setTimeout(resolve, sinceMs + round * roundMs - performance.now()));
     const paces = await Promise.all(first.map((p) => readAgain(p, members.get(p.member)?.endpoint ?? '', looking)));
     const isOpen = paces.some((p) => disks.some((limits) => slowDisk(p, limits)?.isSure === false));
-    if (round === roundsMax || !isOpen) return paces;
+    const isDoubted = doubtedOf(listed, visits, laterOf(visits, paces)).length > 0;
+    if (round === roundsMax || !(isOpen || isDoubted)) return paces;
   }
 }
 
