@@ -1,12 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { consistency } from '../cli/globals.ts';
-import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
+import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { reasonOf } from '../../client/errors.ts';
 import { isProxyList } from '../../client/members-of.ts';
 import { rpcErrorIn } from '../../client/portions.ts';
-import type { Voting } from '../../client/spare.ts';
+import { spareOf, type Voting } from '../../client/spare.ts';
 import { type MemberPresence, mayRelyOn } from '../../client/presence.ts';
 import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
 import type { Invocation } from '../cli/invocation.ts';
@@ -51,30 +51,57 @@ interface Change {
   readonly spare: (present: readonly MemberPresence[]) => SpareChange;
   /** Suggests an alternative when fewer members may fail afterwards. */
   readonly advice?: (change: SpareChange) => string;
+  /** The peer URLs that a member gets, and the id of the member that must exist. */
+  readonly claims?: Claims;
+  /** Whether to ask on a terminal if all writes stop, since the change cannot be taken back then. */
+  readonly asksIfStops?: boolean;
+  /** Refuses the change, in scripts too. @throws CommandError */
+  readonly check?: (present: readonly MemberPresence[]) => void;
+}
+
+interface Claims {
+  readonly id?: bigint;
+  readonly peerURLs?: readonly string[];
+}
+
+/**
+ * Lets a dry run refuse what the cluster would: an unknown id, and the peer URL of another member.
+ * @throws CommandError
+ */
+function checkDryRun(inv: Invocation, members: readonly Member[], { id, peerURLs = [] }: Claims = {}): void {
+  if (!inv.flags.bool('dry-run')) return;
+  if (id !== undefined && !members.some((m) => m.ID === id)) throw rpcFailure(new RpcError(errors.memberNotFound));
+  if (members.some((m) => m.ID !== id && m.peerURLs.some((url) => peerURLs.includes(url))))
+    throw rpcFailure(new RpcError(errors.peerURLExist));
 }
 
 /**
  * Says how many members may fail before and after the change. Always shown with a confirmation;
  * otherwise on a terminal, if the number decreases.
  */
-async function mayChange(inv: Invocation, { deed, items, spare, advice = () => '' }: Change): Promise<boolean> {
-  const spareNow = async ({ members, header }: MemberListResponse): Promise<{ readonly text: string; readonly isWorse: boolean }> => {
-    const change = spare(await presentOf(inv, members, header?.clusterId ?? 0n));
-    return { isWorse: change.isWorse, text: `${change.text}${change.isWorse ? advice(change) : ''}` };
+async function mayChange(inv: Invocation, { deed, items, spare, advice = () => '', claims, asksIfStops, check }: Change): Promise<boolean> {
+  const survey = async (): Promise<{ members: readonly Member[]; present: readonly MemberPresence[]; change: SpareChange }> => {
+    const { members, header } = await trueMembers(inv);
+    checkDryRun(inv, members, claims);
+    const present = await presentOf(inv, members, header?.clusterId ?? 0n);
+    const change = spare(present);
+    return { members, present, change: { ...change, text: `${change.text}${change.isWorse ? advice(change) : ''}` } };
   };
+  const isWatched = process.stderr.isTTY === true;
+  const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
+  // A login that fails ends the command. A look that fails does not: the cluster judges the change, too.
+  if (looksFirst) await inv.client();
+  const surveyed = looksFirst ? survey() : undefined;
+  const found = await surveyed?.catch(() => undefined);
+  if (found !== undefined) check?.(found.present);
   let told = false;
   const look = async (): Promise<Outlook> => {
     told = true;
-    const list = await trueMembers(inv);
-    const { text } = await spareNow(list);
-    return { deed: deed(list.members), items: [...(items?.(list.members) ?? []), text] };
+    const { members, change } = await (surveyed ?? survey());
+    return { deed: deed(members), items: [...(items?.(members) ?? []), change.text] };
   };
-  if (!(await mayProceed(inv, look))) return false;
-  if (told || !inv.isTsetcd || process.stderr.isTTY !== true) return true;
-  const found = await trueMembers(inv)
-    .then(spareNow)
-    .catch(() => undefined);
-  if (found?.isWorse === true) stderr(`Warning: ${found.text}\n`);
+  if (!(await mayProceed(inv, look, { weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual' }))) return false;
+  if (!told && isWatched && found?.change.isWorse === true) stderr(`Warning: ${found.change.text}\n`);
   return true;
 }
 
@@ -90,7 +117,7 @@ const add: CommandSpec = {
   summary: 'Add a member',
   about: [
     'Adds a member to the cluster, as a voter or with --learner as a learner, and prints the settings to start it with.',
-    'Add one at a time, and start it before the next: each voter that is added counts for the majority at once.',
+    'Add one at a time, and start it before the next: each voter that is added counts for the majority at once. On a terminal, tsetcd asks first if nothing can be written until the new member runs.',
   ],
   examples: [
     { command: 'member add m4 --peer-urls=http://10.0.0.4:2380', about: 'a voter' },
@@ -114,6 +141,8 @@ const add: CommandSpec = {
       deed: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
       spare: (present) => (learner ? spareChange(present, present) : withNewVoter(present)),
       advice: ({ stops }) => `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
+      claims: { peerURLs },
+      asksIfStops: true,
     };
     if (!(await mayChange(inv, change))) return;
     const response = await inv.call(Cluster.memberAdd, { peerURLs, isLearner: learner });
@@ -246,16 +275,39 @@ const promote: CommandSpec = {
   },
 };
 
+/**
+ * Refuses a removal that leaves no majority, after which no member can be added either. The cluster's
+ * own check misses voters that hang, that have just lost their power, or that do not reach each other.
+ * A member whose state is unknown counts as running here, unless it hangs.
+ * @throws CommandError
+ */
+function checkMajorityStays(present: readonly MemberPresence[], id: bigint): void {
+  const now = present.map((m) => ({ ...m, takesPart: mayRelyOn(m) }));
+  const after = now.filter((m) => m.id !== id);
+  // The cluster itself refuses to remove its last voter.
+  if (spareOf(now) < 0 || spareOf(after) >= 0 || after.every((m) => m.learner)) return;
+  throw new CommandError(
+    ExitCode.Error,
+    `nothing was done: ${spareChange(now, after).text}. \`doctor\` says what to mend first. If that is meant: --writes-may-stop`,
+  );
+}
+
 const remove: CommandSpec = {
   name: 'remove',
   args: '<memberID>',
   summary: 'Remove a member',
-  about: ['Removes a member for good: its id never comes back, and its data directory is of no more use.'],
+  about: [
+    'Removes a member for good: its id never comes back, and its data directory is of no more use.',
+    'tsetcd refuses a removal after which the remaining members could not write; called as etcdctl, it leaves that to the cluster.',
+  ],
   examples: [
     { command: 'member remove 8e9e05c52164694d', about: 'by its id' },
     { command: 'member remove 8e9e05c52164694d --dry-run', about: 'only says which member that is' },
   ],
-  flags: [...guardFlags],
+  flags: [
+    { name: 'writes-may-stop', type: 'bool', usage: 'go on although the remaining members cannot write', tsetcdOnly: true },
+    ...guardFlags,
+  ],
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
@@ -267,6 +319,8 @@ const remove: CommandSpec = {
           present,
           present.filter((m) => m.id !== id),
         ),
+      claims: { id },
+      ...(inv.flags.bool('writes-may-stop') ? {} : { check: (present) => checkMajorityStays(present, id) }),
     };
     if (!(await mayChange(inv, change))) return;
     const response = await inv.call(Cluster.memberRemove, { ID: id }).catch(async (error: unknown) => {
@@ -299,6 +353,7 @@ const update: CommandSpec = {
     const peerURLs = checkPeerUrls(urls.split(','));
     const look = async (): Promise<Outlook> => {
       const { members } = await trueMembers(inv);
+      checkDryRun(inv, members, { id, peerURLs });
       const before = members.find((m) => m.ID === id)?.peerURLs.join(',') ?? 'none';
       return { deed: `have the others reach member ${hexId(id)}${calledBy(members, id)}, at ${urls} instead of ${before}` };
     };

@@ -100,8 +100,8 @@ export const faults = [
     changes: [
       [
         'src/commands/cluster/member.ts',
-        'if (!(await mayProceed(inv, look))) return false;',
-        "if (inv.args[0] !== 'new' && !(await mayProceed(inv, look))) return false;",
+        'if (!(await mayProceed(inv, look, {',
+        "if (inv.args[0] !== 'new' && !(await mayProceed(inv, look, {",
       ],
     ],
   },

@@ -109,8 +109,8 @@ describe('commands that change the cluster', () => {
   it.each<[line: string, call: string, dryRun?: RegExp]>([
     // A dry run refuses what the cluster would.
     ['member promote 1', 'MemberPromote', /member not found/],
-    ['member update 1 --peer-urls=http://b:1', 'MemberUpdate'],
-    ['member remove 1', 'MemberRemove'],
+    ['member update 1 --peer-urls=http://b:1', 'MemberUpdate', /member not found/],
+    ['member remove 1', 'MemberRemove', /member not found/],
     ['downgrade cancel', 'Downgrade'],
     ['downgrade enable 3.6', 'Downgrade'],
     ['user add alice:x', 'UserAdd'],

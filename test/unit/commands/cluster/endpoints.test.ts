@@ -4,6 +4,7 @@ import { AlarmRequest_AlarmAction as AlarmAction, AlarmType, type AlarmMember } 
 import { Cluster, KV, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { onlyOwnSockets } from '../../../support/own-sockets.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 
 let a: ScriptedMember;
@@ -333,7 +334,10 @@ describe('members', () => {
     expect([...a.asked, ...b.asked]).toEqual([]);
   });
 
-  it('are changed by their ids', async () => {
+  it('are changed by their ids', async ({ onTestFinished }) => {
+    // The commands look for the members at the addresses that these advertise.
+    const sockets = onlyOwnSockets([a, b].map(({ url }) => Number(new URL(url).port)));
+    onTestFinished(() => sockets.restore());
     const asked: unknown[] = [];
     const answer = (request: unknown) => {
       asked.push(request);
@@ -355,7 +359,8 @@ describe('members', () => {
     const would = async (id: string): Promise<string> => words('remove', id, '--dry-run');
     expect([await would('1'), await would('2')]).toEqual([
       'would remove member 1, called m1, from a cluster of 2\n  http://10.0.0.1:2380\n  0 of 2 voters may fail now, nothing can be written afterwards: too few of 1 voters take part\n',
-      'would remove member 2, which does not exist, from a cluster of 2\n  0 of 2 voters may fail now, nothing can be written afterwards: too few of 2 voters take part\n',
+      // There is no such member.
+      '',
     ]);
     expect(await words('list')).toBe(
       '1, started, m1, http://10.0.0.1:2380, http://10.0.0.1:2379, false\nabc, unstarted, , http://10.0.0.2:1,http://10.0.0.2:2, , false\n',

@@ -39,8 +39,24 @@ describe('of a cluster of one', () => {
       expect(await desk.run(['member', ...words, ...wrong])).toMatchObject({ code: 1, stdout: '' });
   });
 
-  it('warns at a terminal and goes on', async () => {
-    const { code, stdout, stderr } = await desk.run(add, { terminal: true });
+  it('refuses an unknown id and the peer URL of a member with --dry-run, as the run does', async () => {
+    const [url = ''] = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0]?.peerURLs ?? [];
+    for (const words of [
+      ['remove', 'abc'],
+      ['update', 'abc', '--peer-urls=http://127.0.0.1:1'],
+      ['add', 'b', '--learner', `--peer-urls=${url}`],
+    ])
+      expect(await desk.fails(['member', ...words, '--dry-run'])).toEqual(await desk.fails(['member', ...words]));
+  });
+
+  it('asks at a terminal, since all writes stop', async () => {
+    const { stdout, stderr } = await desk.run(add, { terminal: true, stdin: '\n' });
+    expect([stdout, stderr]).toEqual(['', expect.stringMatching(/nothing can be written until.*\nGo on\?/)]);
+    expect(await writes()).toBe(true);
+  });
+
+  it('warns at a terminal and goes on with --yes', async () => {
+    const { code, stdout, stderr } = await desk.run([...add, '--yes'], { terminal: true });
     expect([code, stdout.split(' ')[0]]).toEqual([0, 'Member']);
     expect(stderr).toMatch(/^Warning: 0 of 1 voters may fail now, nothing can be written until the new member runs/);
     expect(await writes()).toBe(false);

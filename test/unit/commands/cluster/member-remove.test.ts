@@ -1,0 +1,49 @@
+// `member remove` of a voter that the others need, where the cluster's own check would let it pass.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { freePorts } from '../../../support/free-ports.mjs';
+import { ScriptedMember } from '../scripted-member.ts';
+
+let three: ScriptedMember[];
+let removed: bigint[];
+
+/** Of three voters, the third knows no leader. */
+beforeEach(async () => {
+  three = [await ScriptedMember.start(), await ScriptedMember.start(), await ScriptedMember.start()];
+  removed = [];
+  const ports = await freePorts(3);
+  const members = three.map(({ url }, i) => ({
+    ID: BigInt(i + 1),
+    name: `m${i + 1}`,
+    peerURLs: [`http://127.0.0.1:${ports[i]}`],
+    clientURLs: [url],
+  }));
+  for (const [i, member] of three.entries()) {
+    const header = { clusterId: 0xc1n, memberId: BigInt(i + 1) };
+    member
+      .on(Maintenance.status, () => ({ header, leader: i === 2 ? 0n : 1n }))
+      .on(Cluster.memberList, () => ({ header, members }))
+      .on(Cluster.memberRemove, ({ ID }) => {
+        removed.push(ID);
+        return { header, members };
+      });
+  }
+});
+afterEach(() => Promise.all(three.map((m) => m.close())));
+
+const remove = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
+  commandLine(['member', 'remove', ...words, `--endpoints=${three[0]?.url}`], options);
+
+it.each([[[]], [['--yes']], [['--dry-run']]])('is refused when no majority would be left: %j', async (more) => {
+  const { code, stderr } = await remove(['2', ...more]);
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/nothing was done: .*nothing can be written afterwards.*--writes-may-stop/)]);
+  expect(removed).toEqual([]);
+});
+
+it('goes on for the voter that is missed anyway, with --writes-may-stop, and as etcdctl', async () => {
+  await remove(['3']);
+  await remove(['2', '--writes-may-stop']);
+  await remove(['1'], { program: 'etcdctl' });
+  expect(removed).toEqual([3n, 2n, 1n]);
+});
