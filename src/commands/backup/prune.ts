@@ -133,7 +133,7 @@ export const pruneCommand: CommandSpec = {
         items: gone.entries.slice(0, shown).map((e) => e.name),
         more: Math.max(0, gone.entries.length - shown),
       });
-      if (!(await mayProceed(inv, look))) return 0;
+      if (!(await mayProceed(inv, look, { offline: true }))) return 0;
       // Check again: while the user decided, somebody may have removed a backup that was to replace
       // these.
       const now = isNothing ? gone : await old(backups, place, rules, { clusterId, tell: () => undefined });

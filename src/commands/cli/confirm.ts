@@ -2,8 +2,10 @@
  * `--dry-run` and `--confirm` for commands that destroy something: say what would happen, and with
  * `--confirm` ask first. On a protected cluster, these commands always ask.
  */
+import { Cluster } from '../../api/gen/methods.ts';
+import { hostOf, isLoopback } from '../../client/hosts.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { protectedAt, protectedCluster } from './contexts.ts';
+import { protectedAt, protectedCluster, readContexts } from './contexts.ts';
 import type { Invocation } from './invocation.ts';
 import { stderr, stdin, stdout } from '../process/output.ts';
 import type { FlagSpec } from './spec.ts';
@@ -32,6 +34,8 @@ export interface Question {
   readonly weight?: Weight;
   /** Endpoints of the changed cluster, if it is not the one that the command line connects to. */
   readonly at?: readonly string[];
+  /** Whether the command connects to no cluster, so that none may be asked for its members. */
+  readonly offline?: boolean;
 }
 
 /**
@@ -41,15 +45,34 @@ export interface Question {
 export type Weight = 'small' | 'usual' | 'large';
 
 /**
+ * The protected context that has the address of a member of the command's cluster. The command line may
+ * name another member, or the same one by another name.
+ */
+async function protectedByMembers(inv: Invocation): Promise<string | undefined> {
+  const { env } = inv.program;
+  if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
+  const { endpoints } = await inv.client();
+  // If the cluster does not answer or refuses, the command itself reports that.
+  const list = await inv.call(Cluster.memberList, { linearizable: false }).catch(() => undefined);
+  // The loopback address of a member on another machine is not the one that a context means.
+  const isLocal = endpoints.some((endpoint) => isLoopback(hostOf(endpoint.includes('://') ? endpoint : `http://${endpoint}`)));
+  const urls = (list?.members ?? []).flatMap((m) => m.clientURLs).filter((url) => isLocal || !isLoopback(hostOf(url)));
+  return protectedAt(urls, env);
+}
+
+/**
  * The question to ask before the command continues; undefined when none is needed.
  * @throws CommandError when the cluster is protected and no user is present
  */
-export function questionDue(inv: Invocation, { weight = 'usual', at }: Question = {}): string | undefined {
+export async function questionDue(inv: Invocation, { weight = 'usual', at, offline = false }: Question = {}): Promise<string | undefined> {
   inv.readEnvironment();
   const { flags, program } = inv;
   if (!flags.has('confirm') || flags.bool('yes')) return undefined;
-  const named = (): string | undefined => (at === undefined ? protectedCluster(flags, program.env) : protectedAt(at, program.env));
-  const cluster = weight === 'small' ? undefined : named();
+  const named = async (): Promise<string | undefined> => {
+    if (at !== undefined) return protectedAt(at, program.env);
+    return protectedCluster(flags, program.env) ?? (offline ? undefined : await protectedByMembers(inv));
+  };
+  const cluster = weight === 'small' ? undefined : await named();
   const somebody = process.stdin.isTTY === true && process.stderr.isTTY === true;
   if (cluster !== undefined && !somebody)
     throw new CommandError(
@@ -63,7 +86,7 @@ export function questionDue(inv: Invocation, { weight = 'usual', at }: Question 
 /** Whether the command may continue. `look` is called only if its result will be shown. */
 export async function mayProceed(inv: Invocation, look: () => Promise<Outlook>, about: Question = {}): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
-  const question = dryRun ? undefined : questionDue(inv, about);
+  const question = dryRun ? undefined : await questionDue(inv, about);
   if (!dryRun && question === undefined) return true;
   const { deed, items = [], more = 0 } = await look();
   const list = `${items.map((i) => `  ${i}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`;

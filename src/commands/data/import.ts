@@ -301,7 +301,7 @@ export const importKeys: CommandSpec = {
             `${counted(blocked, 'key')} in the way with another value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,
           );
         }
-        const question = questionDue(inv);
+        const question = await questionDue(inv);
         if (question === undefined || (await asked(question))) await write(inv, job);
         return;
       } finally {

@@ -8,12 +8,13 @@ import {
 import { KV } from '../../api/gen/methods.ts';
 import type { Init } from '../../api/proto-io.ts';
 import { badArgs, CommandError, ExitCode, Hint } from '../process/exit.ts';
+import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
 import { findCommand, UnknownCommand } from '../cli/find.ts';
 import { FlagError, Flags, HelpWanted } from '../cli/flags.ts';
 import { stdin, stdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counter, NumberError, parsed, parseInt64 } from '../text/go-numbers.ts';
-import { quote, toBytes } from '../text/quote.ts';
+import { printable, quote, toBytes } from '../text/quote.ts';
 import { goSpace, splitLine, trimLine, unquote } from '../cli/words.ts';
 import { del, delRequest } from './del.ts';
 import { get, getRequest } from './get.ts';
@@ -166,6 +167,14 @@ export function readTxn(input: TxnInput, prompt: (text: string) => void = () => 
   return { compare, success, failure: readSection(input, request) };
 }
 
+/** The ranges that either branch deletes, as text; single keys are left out. */
+function deletedRanges({ success = [], failure = [] }: Init<TxnRequest>): string[] {
+  return [...success, ...failure].flatMap(({ requestDeleteRange }) => {
+    const { key = new Uint8Array(0), rangeEnd = new Uint8Array(0) } = requestDeleteRange ?? {};
+    return rangeEnd.length === 0 ? [] : [`[${printable(key)}, ${printable(rangeEnd)})`];
+  });
+}
+
 export const txn: CommandSpec = {
   name: 'txn',
   args: '',
@@ -182,12 +191,17 @@ export const txn: CommandSpec = {
     },
     { command: 'txn --interactive', about: 'the same with prompts' },
   ],
-  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }],
+  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...guardFlags],
   async run(inv) {
     if (inv.args.length > 0) throw badArgs('txn command does not accept argument');
     const prompt = (text: string): void => {
       if (inv.flags.bool('interactive')) stdout(`${text}\n`);
     };
-    inv.print('txn', await inv.call(KV.txn, readTxn(stdin, prompt)));
+    const request = readTxn(stdin, prompt);
+    const items = deletedRanges(request);
+    const look = (): Promise<Outlook> =>
+      Promise.resolve({ deed: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`, items });
+    if (!(await mayProceed(inv, look, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
+    inv.print('txn', await inv.call(KV.txn, request));
   },
 };

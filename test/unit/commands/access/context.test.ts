@@ -163,6 +163,24 @@ describe('a protected cluster', () => {
     await desk.put({ 'p/a': '1', 'p/b': '2' });
   });
 
+  it('is known at an address that the context does not have', async () => {
+    const other = (desk.member.endpoints[0] ?? '').replace('127.0.0.1', 'localhost');
+    const { code, stderr } = await line(['del', 'p/', '--prefix', `--endpoints=${other}`]);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('cluster prod is protected')]);
+    await context('add', 'prod', '--endpoints=127.0.0.1:1', '--protected');
+    expect(await line(['del', 'p/', '--prefix', `--endpoints=${other}`])).toMatchObject({ code: 0, stdout: '2\n' });
+  });
+
+  it('asks before a transaction deletes a range, but not a single key', async () => {
+    const stdin = '\ndel p/ --prefix\n\n\n';
+    expect(await line(['txn'], { stdin })).toMatchObject({ code: 1, stderr: expect.stringContaining('prod is protected') as string });
+    expect((await line(['txn', '--dry-run'], { stdin })).stdout).toBe(
+      'would run a transaction that may delete these ranges of keys\n  [p/, p0)\n',
+    );
+    expect(await line(['txn'], { stdin: '\ndel p/a\n\n\n' })).toMatchObject({ code: 0, stdout: 'SUCCESS\n\n1\n' });
+    expect(await line(['txn', '--yes'], { stdin })).toMatchObject({ code: 0, stdout: 'SUCCESS\n\n1\n' });
+  });
+
   it('wants --yes from scripts, and a yes from people; a single key is a small thing', async () => {
     const refused = 'Error: nothing was done: cluster prod is protected, and nobody is there to ask; --yes says that it is meant\n';
     expect(await line(['del', 'p/', '--prefix'])).toMatchObject({ code: 1, stderr: refused });
