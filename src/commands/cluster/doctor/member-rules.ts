@@ -224,12 +224,20 @@ function apartText(c: Case, a: bigint, b: bigint): [what: string, remedy: string
 }
 
 function noSpace(c: Case, id: bigint): Finding {
+  const isFull = ({ status }: MemberLine): boolean => status !== undefined && status.quota > 0 && status.dbSize >= status.quota;
+  const learners = c.lines().filter((m) => m.learner && isFull(m));
+  const first = learners.map((m) => `${c.command(`member remove ${m.id}`)}; `).join('');
+  const names = learners.map((m) => c.nameOf(BigInt(`0x${m.id}`))).join(', ');
+  const why =
+    learners.length === 0
+      ? ''
+      : `this removes ${names}: a full learner refuses to defrag, and raises the alarm again. Let it join anew with an empty data directory  # `;
   return {
     id: 'no-space',
     severity: 'critical',
     member: id.toString(16),
     what: `${c.nameOf(id)} has no space left: the cluster takes no writes`,
-    remedy: `${c.freeSpace()} && ${c.command('alarm disarm')}  # ${whenFull}`,
+    remedy: `${first}${c.freeSpace()} && ${c.command('alarm disarm')}  # ${why}${whenFull}`,
   };
 }
 

@@ -479,6 +479,17 @@ describe('members', () => {
     expect(full?.remedy).toMatch(/compaction 1000 --physical .*; tsetcd defrag .* && tsetcd alarm disarm /);
   });
 
+  it('with a full learner, which would raise the alarm again, lose that one first', () => {
+    const remedy = (dbSize: number): string | undefined =>
+      findings({
+        alarms: [{ memberID: 1n, alarm: 1 }],
+        members: membersOf({}, {}, { isLearner: true }),
+        visits: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize })],
+      }).find((f) => f.id === 'no-space')?.remedy;
+    expect(remedy(1e9)).toMatch(/^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3: a full learner/);
+    expect(remedy(1000)).toMatch(/^tsetcd compaction /);
+  });
+
   it('whose data differ, get no remedy for another alarm that would clear this one', () => {
     const corrupt = { memberID: 2n, alarm: 2 };
     for (const other of [
