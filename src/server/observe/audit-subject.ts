@@ -14,12 +14,17 @@ import { asBuffer, prefixEnd } from '../../base/bytes.ts';
 /** Bytes of a key that are shown; most keys are much shorter. */
 const keyBytesMax = 1024;
 
+/** Shown for a put that leaves its key under the lease that it had; the answer does not tell which. */
+const keptLease = 'kept';
+
 /** A key, or with `end` a range. An end of one zero byte means all following keys. */
 export interface Touched {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array | undefined;
   /** The lease of a put in a transaction. */
   readonly lease?: bigint | undefined;
+  /** Whether that put leaves the key under the lease that it had. */
+  readonly ignoreLease?: boolean | undefined;
 }
 
 export interface AuditedCall {
@@ -94,7 +99,7 @@ function keysOfTxn({ compare, success, failure }: TxnRequest): readonly Touched[
 
 function keysOfOperation({ requestTxn, requestPut, requestRange, requestDeleteRange }: RequestOp): readonly Touched[] {
   if (requestTxn !== undefined) return keysOfTxn(requestTxn);
-  if (requestPut !== undefined) return [{ key: requestPut.key, lease: requestPut.lease }];
+  if (requestPut !== undefined) return [{ key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease }];
   const range = requestRange ?? requestDeleteRange;
   return range === undefined ? [] : [{ key: range.key, rangeEnd: range.rangeEnd }];
 }
@@ -119,6 +124,7 @@ export function fieldsOf({ method, request, response }: AuditedCall): Fields {
   if (leader !== undefined) Object.assign(fields, textOrBase64('name', leader.name));
   const lease = leader?.lease ?? (asked as Partial<PutRequest>).lease ?? 0n;
   if (lease !== 0n) fields['lease'] = hexId(lease);
+  else if (asked['ignoreLease'] === true) fields['lease'] = keptLease;
   // When a lock is requested without a lease, the member creates one. The key ends with its id.
   else if (method.path === Lock.lock.path && response !== undefined)
     fields['lease'] = asBuffer((response as LockResponse).key)
@@ -131,10 +137,11 @@ export function fieldsOf({ method, request, response }: AuditedCall): Fields {
 /** Formats an id as etcdctl does. */
 const hexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
 
-export function shown({ key, rangeEnd, lease }: Touched): Readonly<Record<string, string>> {
+export function shown({ key, rangeEnd, lease, ignoreLease }: Touched): Readonly<Record<string, string>> {
   return {
     ...textOrBase64('key', key),
     ...(rangeEnd === undefined || rangeEnd.length === 0 ? {} : textOrBase64('range_end', rangeEnd)),
+    ...(ignoreLease === true ? { lease: keptLease } : {}),
     ...(lease === undefined || lease === 0n ? {} : { lease: hexId(lease) }),
   };
 }

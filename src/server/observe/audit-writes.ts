@@ -56,7 +56,7 @@ function* writesOfOperation(
   { requestPut, requestDeleteRange, requestTxn }: RequestOp,
   answer: OperationAnswer | undefined,
 ): Generator<Written> {
-  if (requestPut !== undefined) yield { key: requestPut.key, lease: requestPut.lease };
+  if (requestPut !== undefined) yield { key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease };
   if (answer === undefined) return;
   if (requestTxn !== undefined && 'txn' in answer) yield* writesOf(requestTxn, answer.txn);
   if (requestDeleteRange !== undefined && 'deleted' in answer && answer.deleted > 0)

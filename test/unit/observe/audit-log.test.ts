@@ -86,6 +86,13 @@ it('a call that failed has its reason; one that its caller gave up is canceled',
   expect(canceled).not.toHaveProperty('at-revision');
 });
 
+it('a put that keeps the lease of its key does not look like one that ends it', () => {
+  const requestPut = { key: utf8('a'), ignoreLease: true };
+  expect(ended(audit(), KV.put, requestPut)).toMatchObject({ lease: 'kept' });
+  const answer = [TxnResponse.encode({ succeeded: true, responses: [{ responsePut: {} }] })];
+  expect(ended(audit(), KV.txn, { success: [{ requestPut }] }, { answer })).toMatchObject({ written: [{ key: 'a', lease: 'kept' }] });
+});
+
 it('ids are hexadecimal, names are as they are, and passwords are left out', () => {
   expect(ended(audit(), Lease.leaseGrant, { ID: 0xabcn, TTL: 60 })).toMatchObject({ ID: 'abc', TTL: 60 });
   expect(ended(audit(), Cluster.memberUpdate, { ID: 0xan, peerURLs: ['http://a:1'] })).toMatchObject({ ID: 'a', peerURLs: ['http://a:1'] });
