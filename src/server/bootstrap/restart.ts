@@ -22,7 +22,7 @@ import { openRecovered, type Recovered } from '../snap/recover.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WalOptions } from '../wal/wal.ts';
 import { DataRefused } from './data-dir.ts';
-import { soleMember } from './sole-member.ts';
+import { isOnlyVoter, soleMember } from './sole-member.ts';
 
 /** What the member had when it last stopped. */
 interface Former {
@@ -135,7 +135,10 @@ async function goOn(options: BootstrapOptions, former: Former, snapshotter: Snap
   });
   const ids = { 'cluster-id': clusterId, 'local-member-id': memberId };
   if (config.forceNewCluster) {
-    const entries = recovered.entries.slice(0, commit - snapshotIndex);
+    const committed = recovered.entries.slice(0, commit - snapshotIndex);
+    // The flag is often left in the settings. The only voter acknowledges an entry as soon as it is in
+    // its log, so after a crash, acknowledged writes lie beyond the saved commit index.
+    const entries = isOnlyVoter({ config, memberId, backend, entries: committed }) ? recovered.entries : committed;
     const { hardState, added } = soleMember({
       config,
       memberId,

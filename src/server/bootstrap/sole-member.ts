@@ -59,11 +59,17 @@ export function soleMember(of: SoleMemberOptions): { readonly added: Entry[]; re
   return { added, hardState: { term, vote: hardState.term === term ? hardState.vote : 0n, commit: index } };
 }
 
+/** Whether the member is the only voter after these entries. */
+export function isOnlyVoter(of: Pick<SoleMemberOptions, 'config' | 'memberId' | 'backend' | 'entries'>): boolean {
+  const voters = membersAfter(of).filter((m) => !m.isLearner);
+  return voters.length === 1 && voters[0]?.id === of.memberId;
+}
+
 /**
  * Computes the members after all entries are applied. Some changes are refused, by the same rules
  * as when they are applied.
  */
-function membersAfter({ config, backend, entries }: SoleMemberOptions): ClusterMember[] {
+function membersAfter({ config, backend, entries }: Pick<SoleMemberOptions, 'config' | 'backend' | 'entries'>): ClusterMember[] {
   const cluster = new Cluster(
     {
       get: (bucket, key) => backend.get(bucket, key),

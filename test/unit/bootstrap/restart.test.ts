@@ -124,15 +124,15 @@ describe('a member that has served', () => {
     expect((await directory.start()).raftInitial).toMatchObject({ hardState: { commit: 5 }, applied: 4 });
   });
 
-  it('as the only one drops what was not committed', async () => {
+  it('as the only voter keeps its whole log, when --force-new-cluster was left in its settings', async () => {
     for (const snapshot of [undefined, { index: 3, term: 2, confState: confStateOf(0xan) }]) {
       const { raftInitial } = await (await left(snapshot === undefined ? {} : { snapshot })).start(['--force-new-cluster']);
-      expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4].slice(snapshot?.index ?? 0));
-      expect(raftInitial.hardState).toEqual({ term: 3, vote: 0xan, commit: 4 });
+      expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5].slice(snapshot?.index ?? 0));
+      expect(raftInitial.hardState).toEqual({ term: 3, vote: 0xan, commit: 5 });
     }
   });
 
-  it('as the only one has the removal of the others in its log before it does anything', async () => {
+  it('forced to go on alone drops what was not committed, and has the removal of the others in its log before it does anything', async () => {
     const directory = await left({
       store: (b) => {
         for (const id of [0xan, 0xbn]) b.put('members', utf8(idText(id)), utf8(memberJson(memberOf(id))));
