@@ -5,6 +5,7 @@
  *
  * Also refuses data that was to be removed before a member joins, if the member would go on alone with it.
  */
+import { utf8 } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import { membersIn } from '../membership/conf-state.ts';
@@ -24,7 +25,8 @@ interface Joining {
 }
 
 /** @throws BootstrapError */
-export async function refuseCopy({ config, remote, backend, paths, log }: BootstrapOptions, own: MemberIdentity): Promise<void> {
+export async function refuseCopy(options: BootstrapOptions, own: MemberIdentity): Promise<void> {
+  const { config, remote, backend, paths, log } = options;
   const { join, listenPeerUrls } = config;
   // A forced new cluster does not talk to the members of the old one.
   if (config.forceNewCluster) return;
@@ -37,12 +39,13 @@ export async function refuseCopy({ config, remote, backend, paths, log }: Bootst
     });
   // The store of a member that is still joining may contain only the founder.
   const isSole = members.length === 1 && members[0]?.id === own.memberId;
-  if (remote !== undefined && isSole && config.initialClusterState === 'existing')
-    await refuseReplaced({ config, paths, log }, remote, own);
+  if (remote !== undefined && isSole) refuseReplaced(options, await membersNow(remote, otherUrls(config), own.clusterId), own);
   // A copy of a single member disturbs nobody, unless it is going to join a cluster.
   if (remote?.whereRuns === undefined || (members.length < 2 && join === undefined)) return;
   const others = members.filter((m) => m.id !== own.memberId).flatMap((m) => m.peerUrls);
-  const known = [...members, ...(await membersNow(remote, others, own.clusterId))];
+  const now = await membersNow(remote, others, own.clusterId);
+  if (isFoundedAgain(options, now, own)) warnFoundedAgain(options);
+  const known = [...members, ...now];
   const urls = new Set(known.filter((m) => m.id === own.memberId).flatMap((m) => m.peerUrls));
   // No other process can listen where this one listens, so do not ask there.
   for (const url of listenPeerUrls) urls.delete(url);
@@ -82,23 +85,38 @@ function checkJoined(found: MemberIdentity, own: MemberIdentity, { dataDir, log,
  * Refuses a member that is alone when its former cluster waits for a new one at its address. It has
  * removed the others, so it would never hear that it was replaced, and clients would write to it.
  */
-async function refuseReplaced(
-  { config, paths, log }: Pick<BootstrapOptions, 'config' | 'paths' | 'log'>,
-  remote: RemoteClusterSource,
-  { memberId, clusterId }: MemberIdentity,
-): Promise<void> {
-  const now = await membersNow(remote, otherUrls(config), clusterId);
-  if (now.length === 0 || now.some((m) => m.id === memberId)) return;
+function refuseReplaced(options: BootstrapOptions, now: readonly ClusterMember[], own: MemberIdentity): void {
+  const { config, paths, log } = options;
+  if (now.length === 0 || now.some((m) => m.id === own.memberId)) return;
+  if (isFoundedAgain(options, now, own)) return warnFoundedAgain(options);
   const added = now.find((m) => m.clientUrls.length === 0 && m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url)));
+  const choice =
+    'To join it, start with an empty data directory, and keep this one. To go on with this data instead, stop the members of that cluster';
   if (added !== undefined)
     throw new BootstrapError(
-      `the cluster waits for a new member at ${added.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${idText(memberId)}, which has left that cluster and would go on alone. ` +
-        'To join, start with an empty data directory, and keep this one if clients have written there',
+      `the cluster waits for a new member at ${added.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${idText(own.memberId)}, which has left that cluster and would go on alone. ${choice}`,
     );
+  log.warn(`this member is alone, and a cluster with the same id runs without it: clients see other data there than here. ${choice}`, {
+    'data-dir': paths.dataDir,
+    'peer-urls': now.flatMap((m) => m.peerUrls),
+  });
+}
+
+/**
+ * Whether the others do not know this member, and wait for one that was removed long ago. Members that
+ * start empty compute the ids of the first day from their flags.
+ */
+function isFoundedAgain({ backend }: BootstrapOptions, now: readonly ClusterMember[], { memberId }: MemberIdentity): boolean {
+  const wasRemoved = ({ id }: ClusterMember): boolean => backend.get('members_removed', utf8(idText(id))) !== undefined;
+  return !now.some((m) => m.id === memberId) && now.some((m) => m.clientUrls.length === 0 && wasRemoved(m));
+}
+
+/** No refusal, since the member that has answered may be the only one that lost its data. */
+function warnFoundedAgain({ paths: { dataDir }, log }: BootstrapOptions): void {
   log.warn(
-    'this member goes on alone, and the cluster that it was to join runs without it: clients see other data here than there. ' +
-      'To join, start with an empty data directory, and keep this one if clients have written there',
-    { 'data-dir': paths.dataDir, 'peer-urls': now.flatMap((m) => m.peerUrls) },
+    'another member does not know this one, and waits for one that was removed: the others may have founded the cluster again, with empty data directories. ' +
+      `Then this may be the only copy of the former data. To go on with it, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
+    { 'data-dir': dataDir },
   );
 }
 

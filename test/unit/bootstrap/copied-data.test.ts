@@ -1,7 +1,6 @@
 // A start with a copy of the data of a member that runs: who is asked, and what is refused.
 import { describe, expect, it } from 'vitest';
-import { utf8 } from '../../../src/base/bytes.ts';
-import { silentLog } from '../../../src/base/log.ts';
+import { utf8, utf8Text } from '../../../src/base/bytes.ts';
 import { refuseCopy } from '../../../src/server/bootstrap/copied-data.ts';
 import type { BootstrapOptions } from '../../../src/server/bootstrap/bootstrap-options.ts';
 import type { ClusterMember } from '../../../src/server/membership/cluster.ts';
@@ -24,9 +23,15 @@ interface Case {
   readonly args?: readonly string[];
   readonly found?: typeof own;
   readonly asked?: string[];
+  /** Ids that this member's store knows as removed. */
+  readonly removed?: readonly bigint[];
+  readonly warned?: string[];
 }
 
-function start({ members = [one, two], running = {}, now, args = [], found, asked = [] }: Case, me = own): Promise<void> {
+function start(
+  { members = [one, two], running = {}, now, args = [], found, asked = [], removed = [], warned = [] }: Case,
+  me = own,
+): Promise<void> {
   const remote: Partial<RemoteClusterSource> = {
     members: (urls) => Promise.resolve(now === undefined ? undefined : (asked.push(...urls), { clusterId: me.clusterId, members: now })),
     whereRuns: ({ memberId }, urls) => Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
@@ -34,11 +39,12 @@ function start({ members = [one, two], running = {}, now, args = [], found, aske
   const config = configOf(args);
   const join = found === undefined ? config.join : { endpoints: [], user: '', passwordFile: '', found };
   const entries = members.map((m) => [utf8(idText(m.id)), utf8(memberJson(m))]);
-  const backend = { entries: (bucket: string) => (bucket === 'members' ? entries : []) };
-  return refuseCopy(
-    { config: { ...config, join }, remote, backend, paths: { dataDir: 'copy' }, log: silentLog } as unknown as BootstrapOptions,
-    me,
-  );
+  const backend = {
+    entries: (bucket: string) => (bucket === 'members' ? entries : []),
+    get: (_bucket: string, key: Uint8Array) => (removed.some((id) => idText(id) === utf8Text(key)) ? key : undefined),
+  };
+  const log = { warn: (message: string) => warned.push(message) };
+  return refuseCopy({ config: { ...config, join }, remote, backend, paths: { dataDir: 'copy' }, log } as unknown as BootstrapOptions, me);
 }
 
 describe('a copy of the data of a member', () => {
@@ -115,6 +121,19 @@ describe('a member that went on alone, and is started to join its former cluster
     await expect(start({ members: [one], now: [two, memberOf(3n, 'http://10.0.0.1:2380')], args })).rejects.toThrow(
       /^the cluster waits for a new member at http:\/\/10\.0\.0\.1:2380, but copy holds the data of member 1, .*empty data directory/,
     );
+  });
+
+  it('is refused with the flags of a founder, too', async () => {
+    const now = [two, memberOf(3n, 'http://10.0.0.1:2380')];
+    await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow('the cluster waits for a new member');
+  });
+
+  it('starts when the others wait for a member that this one has replaced: they have lost their data', async () => {
+    for (const members of [[one], [one, two]]) {
+      const warned: string[] = [];
+      await start({ members, now: [two, memberOf(3n, 'http://10.0.0.1:2380')], removed: [3n], args, warned });
+      expect(warned).toEqual([expect.stringContaining('have founded the cluster again')]);
+    }
   });
 
   it('starts otherwise: its flags may be those of its first day', async () => {
