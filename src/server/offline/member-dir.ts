@@ -33,7 +33,8 @@ export async function openMemberDir(
   const { disk } = tool;
   const paths = dataPaths({ dataDir: stripped(dataDir), walDir: walDir === '' ? '' : stripped(walDir) });
   const stat = disk.stat(paths.backendDir);
-  if (stat === undefined) throw new OfflineError(`stat ${paths.backendDir}: no such file or directory`);
+  if (stat === undefined)
+    throw new OfflineError(`stat ${paths.backendDir}: no such file or directory`, { hint: whereDataIs(tool, paths.dataDir) });
   const incomplete = incompleteness(disk, paths);
   if (incomplete === 'being written') throw new OfflineError(`a restore or a conversion into ${paths.dataDir} is running`);
   if (incomplete === 'left')
@@ -41,6 +42,14 @@ export async function openMemberDir(
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
   const release = options.reads === true ? await unlessReadOnly(tool, paths.dataDir, take) : await take();
   return { paths, kind: stat.isDirectory ? 'tsetcd' : 'etcd', release: release ?? (() => undefined) };
+}
+
+/** A hint for a path that is no data directory: it often lies inside one. */
+function whereDataIs({ disk }: Tool, given: string): string {
+  const [inside, outer = '.'] = /^(?:(.+)\/)?member(?:\/snap(?:\/db)?|\/wal)?$/.exec(given) ?? [];
+  return inside !== undefined && disk.stat(dataPaths({ dataDir: outer, walDir: '' }).backendDir) !== undefined
+    ? `give the data directory itself: ${outer}`
+    : "give the member's --data-dir, which contains the folder `member`";
 }
 
 async function lockMember(tool: Tool, paths: DataPaths): Promise<() => void> {

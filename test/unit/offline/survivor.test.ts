@@ -82,6 +82,13 @@ describe('a look at a directory', () => {
     await expect(readSurvivor(tool, elsewhere, '')).rejects.toThrow('no such file or directory');
     await expect(readSurvivor(tool, '/none', '')).rejects.toThrow('no such file or directory');
   });
+
+  it('names the data directory when a path inside it was given', async () => {
+    const dir = await member('m1', []);
+    for (const inside of ['member', 'member/snap/db', 'member/wal/'])
+      await expect(readSurvivor(tool, `${dir}/${inside}`, '')).rejects.toMatchObject({ hint: 'give the data directory itself: /m1' });
+    await expect(readSurvivor(tool, '/none', '')).rejects.toMatchObject({ hint: expect.stringContaining('--data-dir') as string });
+  });
 });
 
 describe('of several logs', () => {
