@@ -63,6 +63,7 @@ export const rescue: CommandSpec = {
   async run(inv) {
     const { flags, args } = inv;
     if (args.length === 0) throw badArgs('cluster rescue needs the data directories of the members that are left');
+    if (args.includes('')) throw badArgs('cluster rescue: the path of a data directory is empty text; is a variable not set?');
     const walDir = flags.string('wal-dir');
     if (walDir !== '' && args.length > 1) throw badArgs('--wal-dir is for one data directory');
     const { format } = await inv.printer();
@@ -258,13 +259,14 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
           `To go on with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
-    const alone = isOut ? undefined : found.find(hasLeft);
-    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${wayBack(inv, alone)}`);
+    const alone = found.find(hasLeft);
+    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${wayBack(inv, alone, isOut)}`);
     throw new CommandError(
       ExitCode.Error,
       `${at}: nothing is to be rescued. ${
         isOut
-          ? `It goes on without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start that with its old data, let it join with an empty data directory: tsetcd server --join`
+          ? `It goes on without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start that with its old data, let it join with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
+            'If the others have lost their data and founded the cluster again, stop them instead, and give this command again'
           : 'Start this member again with its data, or replace it: tsetcd cluster replace'
       }`,
     );
@@ -288,17 +290,21 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
   }));
 }
 
-/** Says how a member that was forced to go on alone returns to its former cluster, which serves. */
-function wayBack({ flags }: Invocation, alone: Survivor): string {
+/**
+ * Says how a member that was forced to go on alone returns to its former cluster, which serves.
+ * @param isOut  whether that cluster no longer lists it
+ */
+function wayBack({ flags }: Invocation, alone: Survivor, isOut: boolean): string {
   const { dataDir, rescuedFrom: copy } = alone;
   const name = nameOf(alone, alone.memberId);
   const danger = `Do not start ${name} with ${dataDir}: it was forced to go on alone, and could end the members that serve.`;
-  if (copy === undefined)
+  const back = isOut ? `let ${name} join with an empty data directory: tsetcd server --join` : `replace ${name}: tsetcd cluster replace`;
+  if (copy === undefined || isOut)
     return (
       `${danger} Each side may have writes that the other lacks. ` +
-      `To go on with theirs, keep ${dataDir}, and replace ${name}: tsetcd cluster replace. To go on with this data, stop the others first`
+      `To go on with theirs, keep ${dataDir}, and ${back}. To go on with this data, stop the others first`
     );
-  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost`;
+  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Change that in its service's settings, too`;
 }
 
 /** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
@@ -316,12 +322,13 @@ async function listedBy(inv: Invocation, serving: readonly Pick<MemberPresence, 
 
 /**
  * Whether a cluster that serves does not know that the survivor ever served: then it was founded
- * again, without its data.
+ * again, without its data. If the survivor has replaced a founder, that cluster waits for the founder instead.
  */
 function isForgotten(newest: Survivor, now: readonly Member[] | undefined): boolean {
   const own = newest.members.find((m) => m.id === newest.memberId);
   const there = now?.find((m) => m.ID === newest.memberId);
-  return there?.clientURLs.length === 0 && own !== undefined && own.clientUrls.length > 0;
+  if (there === undefined) return now?.some((m) => m.clientURLs.length === 0 && newest.removed.has(m.ID)) === true;
+  return there.clientURLs.length === 0 && own !== undefined && own.clientUrls.length > 0;
 }
 
 /**

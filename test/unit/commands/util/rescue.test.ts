@@ -305,6 +305,31 @@ describe('it is refused', () => {
     }
   });
 
+  it('while members serve that have founded the cluster again with the member that this one has replaced', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      const third = { ID: 3n, name: 'm3', clientURLs: served };
+      running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 90 }));
+      running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
+      logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
+      expect(await said()).toContain('but it was founded again without the data in /m1');
+      // Nothing tells whether a cluster that does not list m1 has its data.
+      running.on(Cluster.memberList, () => ({ members: [third] }));
+      expect(await said()).toMatch(/It goes on without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/);
+      logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
+      expect(await said()).toMatch(/Each side may have writes that the other lacks.* keep \/m1, .*--join\. To go on with this data/);
+      expect(made).toEqual([]);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('for an empty argument, as of a variable that is not set', async () => {
+    const { code, stderr } = await rescue(['', '--yes']);
+    expect([code, stderr]).toEqual([128, expect.stringContaining('a data directory is empty text')]);
+  });
+
   it('while members serve that this one has left: started with its data, it would end them', async () => {
     const running = await ScriptedMember.start();
     try {
