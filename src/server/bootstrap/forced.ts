@@ -27,7 +27,7 @@ interface Words {
 const lookMs = 5000;
 
 /** The note of a refused start, in the member's directory. */
-const othersRanName = 'others-ran';
+export const othersRanName = 'others-ran';
 const othersRanText = 'The other members ran when this one was to go on alone. Remove this file to do so when they are stopped.\n';
 
 type Options = Pick<BootstrapOptions, 'config' | 'remote' | 'backend' | 'log' | 'disk' | 'paths'>;

@@ -17,9 +17,13 @@ import { restoreConfig } from '../../raft/confchange/restore.ts';
 import { emptyConfState, ConfChangeType, type ConfState, type MemberId, type Snapshot } from '../../raft/types.ts';
 import { copyFile, copyTree } from '../bootstrap/copy-tree.ts';
 import type { DataPaths } from '../bootstrap/data-dir.ts';
+import { othersRanName } from '../bootstrap/forced.ts';
+import { soleByChoiceName } from '../bootstrap/sole-note.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import { confStateOfMembers, membersIn, withoutStrangers } from '../membership/conf-state.ts';
+import { forcedOutName } from '../membership/forced-out.ts';
 import { decodeMember, decodeMemberContext, memberJson } from '../membership/member-json.ts';
+import { goneOnWithoutName, splitOffName } from '../membership/note-names.ts';
 import { BoltError, BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
@@ -29,6 +33,7 @@ import { confStateJson, decodeMetaIndex, encodeMetaIndex } from '../../store/rev
 import { isUnknownSnapshot } from '../snap/recover.ts';
 import { SnapshotError, Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
+import { lostEntriesName } from '../wal/lost-entries.ts';
 import { listSegments, readWal, type Replay, segmentsFrom } from '../wal/replay.ts';
 import { makeDirs, parentOf } from '../../store/files.ts';
 import { offline, OfflineError } from './errors.ts';
@@ -181,6 +186,7 @@ function move(tool: Tool, options: MoveOptions, kind: 'etcd' | 'tsetcd', moveSto
       const moved = await moveStore(old.paths, raft, paths);
       copyTree(disk, `${old.paths.dataDir}/fixtures`, `${paths.dataDir}/fixtures`);
       if (disk.stat(paths.walDir) === undefined) copyRaft(disk, old.paths, paths, raft.snapshotIndex);
+      copyNotes(disk, old.paths, paths);
       made.complete();
       return { memberId, clusterId, ...moved };
     } finally {
@@ -332,6 +338,17 @@ function copyRaft(disk: Disk, from: DataPaths, to: DataPaths, snapshotIndex: num
   for (const name of disk.list(from.snapDir))
     if (/^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/.test(name)) copyFile(disk, `${from.snapDir}/${name}`, `${to.snapDir}/${name}`);
   copyWal(disk, from.walDir, to.walDir, snapshotIndex);
+}
+
+/**
+ * Copies the notes that decide whether the member may start, and whom it believes after a rescue. An etcd
+ * ignores them, but the directory may be converted back.
+ */
+function copyNotes(disk: Disk, from: DataPaths, to: DataPaths): void {
+  for (const name of [forcedOutName, soleByChoiceName, othersRanName, splitOffName, goneOnWithoutName])
+    copyTree(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);
+  copyTree(disk, `${from.walDir}/${lostEntriesName}`, `${to.walDir}/${lostEntriesName}`);
+  disk.syncDir(to.walDir);
 }
 
 /** Copies and syncs the log in a temporary folder, and renames that at the end. */

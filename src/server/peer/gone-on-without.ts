@@ -11,8 +11,8 @@ import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import { type DatedIds, overwriteDatedIds, readDatedIds } from '../membership/dated-ids.ts';
+import { goneOnWithoutName } from '../membership/note-names.ts';
 
-export const goneOnWithoutName = 'gone-on-without';
 const title = 'members without which the others had a leader, and until when, in seconds since 1970:';
 const lookMs = 1000;
 /** How often the times on the disk are renewed, seconds. */

@@ -7,9 +7,9 @@ import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { idsIn, idText } from '../membership/ids.ts';
+import { splitOffName } from '../membership/note-names.ts';
 import { textIn } from '../../store/files.ts';
 
-export const splitOffName = 'split-off';
 const title = 'forced to go on alone while the others had a leader, and not believed when they say that this member was removed:';
 const textBytesMax = 4096;
 

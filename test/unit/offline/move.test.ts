@@ -285,6 +285,17 @@ describe('a stopped member’s directory', () => {
     expect(readRaftState(tool, dataPaths({ dataDir: '/a/b/n', walDir: '/x/y/w' })).wal.lastIndex).toBe(8);
     expect(Object.keys(tree(disk, '/a/b/n'))).toContain('/a/b/n/fixtures/peer/cert.pem');
   });
+
+  it('keeps the notes that decide whether the member may start, and whom it believes', async () => {
+    const disk = newDisk();
+    const notes = ['forced-out', 'sole-by-choice', 'others-ran', 'split-off', 'gone-on-without', 'wal/entries-lost'];
+    await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
+    for (const name of notes) store(disk, `/e/member/${name}`, utf8(name));
+    await migrateFromEtcd(toolOn(disk), fromEtcd);
+    await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' });
+    for (const dir of ['/n', '/again'])
+      for (const name of notes) expect(load(disk, `${dir}/member/${name}`)).toEqual(load(disk, `/e/member/${name}`));
+  });
 });
 
 describe('the log', () => {

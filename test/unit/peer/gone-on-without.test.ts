@@ -5,7 +5,8 @@ import { beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import type { MemberId } from '../../../src/raft/types.ts';
-import { GoneOnWithout, goneOnWithoutName } from '../../../src/server/peer/gone-on-without.ts';
+import { goneOnWithoutName } from '../../../src/server/membership/note-names.ts';
+import { GoneOnWithout } from '../../../src/server/peer/gone-on-without.ts';
 import { ManualClock } from '../store/revlog/harness.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../data/stores/gone-on-without-1.txt'));

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
-import { SplitOff, splitOffName } from '../../../src/server/peer/split-off.ts';
+import { splitOffName } from '../../../src/server/membership/note-names.ts';
+import { SplitOff } from '../../../src/server/peer/split-off.ts';
 import { TestClock } from '../mvcc/test-clock.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../data/stores/split-off-1.txt'));
