@@ -12,7 +12,7 @@ import type { Log } from '../../base/log.ts';
 import { converted } from '../../store/times/rebuild.ts';
 import type { Run } from '../../store/times/run-block.ts';
 import { encodeTimes, TimesFile } from '../../store/times/times-file.ts';
-import { TimesTable } from '../../store/times/times-table.ts';
+import type { TimesTable } from '../../store/times/times-table.ts';
 import { rootUser } from '../auth/bucket-auth-store.ts';
 import {
   type ClockId,
@@ -147,11 +147,14 @@ export class RevisionTimes {
     this.newestIdMs = isNew || this.#file.idMs > 0 ? this.#file.idMs : undefined;
   }
 
-  /** Forgets all times and users, since they belong to another store. Call this before `opened`. */
-  discard(): void {
-    if (this.table.last === 0) return;
-    this.table = new TimesTable();
-    this.#stretches = [];
+  /**
+   * Forgets the times and users after a revision, by default the store's newest one. They are left
+   * from data that was replaced, and other writes will get the same numbers.
+   */
+  forgetAfter(revision = this.#revision): void {
+    if (this.table.last <= revision) return;
+    this.table = this.table.upTo(revision);
+    this.#stretches = upTo(this.#stretches, revision);
     this.save();
   }
 
@@ -177,8 +180,7 @@ export class RevisionTimes {
     if (revision <= this.table.last) {
       // After a start, the log may contain entries whose revisions are already known.
       if (entry.isLate) return;
-      this.table = this.table.upTo(revision - 1);
-      this.#stretches = upTo(this.#stretches, revision - 1);
+      this.forgetAfter(revision - 1);
     }
     if (revision > this.table.last + 1) this.#addUnknown(revision - 1, id);
     const { header } = request;

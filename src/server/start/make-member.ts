@@ -66,8 +66,11 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
   const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
   cluster.forceOut(forcedOutAhead(forcedOutBy(server.disk, parts.paths.memberDir, log), state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
-  // No leader has written to a new or restored log. Times are then left from data that it has replaced.
-  if ((entries.at(-1)?.Term ?? snapshotTerm) <= 1) times.discard();
+  const lastIndex = entries.at(-1)?.Index ?? 0;
+  // The file of times may be left from data that was replaced. No leader has written to a new or
+  // restored log, so it has no times. Any other log adds at most one revision with each entry.
+  const isUnused = (entries.at(-1)?.Term ?? snapshotTerm) <= 1;
+  times.forgetAfter(isUnused ? 0 : kv.currentRev + Math.max(0, lastIndex - backend.consistentIndex));
   times.opened(kv.currentRev);
   // The start has used the received database that it needed. The remaining ones may take as much
   // space as the store, and the leader would send a newer one.
@@ -75,7 +78,6 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
   const side = makePeerSide(parts);
   undo.push(() => side?.close());
   const transport = server.transport ?? side?.transport ?? nullTransport;
-  const lastIndex = entries.at(-1)?.Index ?? 0;
   // A member that joins gets everything from the others.
   const isCompared = transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !servedBefore(store, memberId);
   // A restored member begins with a snapshot, and may have taken further ones while it was refused.
@@ -110,6 +112,7 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
     damagedRows,
     installSnapshot: (snapshot, done) =>
       store.install(snapshot, { lessor, kv, alarms, auth, cluster, member }, (next) => {
+        times.forgetAfter();
         times.opened(kv.currentRev);
         done(next);
         snapshotter.releaseDatabases((snapshot.metadata?.index ?? 0) + 1);
@@ -117,6 +120,8 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
     onSlice: (ms) => turns?.note('apply', ms),
     onApplied: (request, result, ms) => {
       metrics.applied(request, result, ms);
+      // An entry that was not in the log at the start cannot have a time yet.
+      if (member.appliedIndex >= lastIndex) times.forgetAfter();
       times.applied(kv.currentRev, request, member);
     },
     onRemoved,

@@ -72,6 +72,24 @@ it('a member whose log and store were replaced does not keep the times of the ol
   await member.stop();
 });
 
+it('a member whose log and store were replaced by older copies keeps only the times of these', async () => {
+  const [disk, older] = [new FaultyDisk(clock), new FaultyDisk(clock)];
+  for (const [one, writes] of [[disk, 3] as const, [older, 1] as const]) {
+    const member = await startOn(one);
+    for (let i = 0; i < writes; i++) await member.client.put('k', 'v');
+    await member.stop();
+  }
+  const path = 'data/member/revision-times';
+  const [from, to] = [disk.open(path, { write: false }), older.open(path, { write: true, truncate: true })];
+  const bytes = Buffer.alloc(from.size());
+  from.read(bytes, 0);
+  to.write(bytes, 0);
+  for (const file of [from, to]) file.close();
+  const member = await startOn(older);
+  expect([2, 3, 4].map((revision) => member.server.times.of(revision).time > 0)).toEqual([true, false, false]);
+  await member.stop();
+});
+
 describe('a start that fails', () => {
   it('leaves the directory to the next one, and no disk thread', async () => {
     const disk = new FaultyDisk(clock);
