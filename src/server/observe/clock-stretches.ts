@@ -55,9 +55,13 @@ export const upTo = (list: readonly ClockStretch[], revision: number): readonly 
 export function withStretch(list: readonly ClockStretch[], stretch: ClockStretch): readonly ClockStretch[] {
   const before = upTo(list, stretch.first - 1);
   const last = before.at(-1);
-  if (last === undefined || !continues(last, stretch, stretch.sinceMs)) return [...before, stretch].slice(-stretchesMax);
+  if (last === undefined || !continues(last, stretch, stretch.sinceMs)) return withNewStretch(before, stretch);
   return before.length === list.length ? list : before;
 }
+
+/** The same, but the stretch is listed even if it continues the one before. */
+export const withNewStretch = (list: readonly ClockStretch[], stretch: ClockStretch): readonly ClockStretch[] =>
+  [...upTo(list, stretch.first - 1), stretch].slice(-stretchesMax);
 
 /** It is unknown how the clock went that showed the times from this revision on. */
 export function withDoubt(list: readonly ClockStretch[], first: number): readonly ClockStretch[] {

@@ -28,6 +28,7 @@ import {
   upTo,
   wasAhead,
   withDoubt,
+  withNewStretch,
   withStretch,
 } from './clock-stretches.ts';
 import { ClocksFile } from './clocks-file.ts';
@@ -188,7 +189,9 @@ export class RevisionTimes {
     if (!entry.isLate && !this.isApart) {
       const newest = this.#stretches.at(-1);
       const goesOn = newest !== undefined && newest.first < revision && continues(newest, id, sinceMs);
-      if (!goesOn) this.#stretches = withStretch(this.#stretches, { ...id, first: revision, sinceMs });
+      // If the revision before has no time, only a new stretch tells since when it existed.
+      if (this.table.endsUnknown) this.#stretches = withNewStretch(this.#stretches, { ...id, first: revision, sinceMs });
+      else if (!goesOn) this.#stretches = withStretch(this.#stretches, { ...id, first: revision, sinceMs });
     } else if (!entry.isLate || !this.#isNext(time))
       this.#stretches = withStretch(this.#stretches, { ...manyClocks, first: revision, sinceMs: neverMs });
     if (time === 0) this.#misses(revision);

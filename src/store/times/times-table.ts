@@ -31,6 +31,11 @@ export class TimesTable {
     return this.#blocks[0]?.first ?? Infinity;
   }
 
+  /** Whether the time of the newest revision is unknown. */
+  get endsUnknown(): boolean {
+    return this.#time <= 0;
+  }
+
   /** The blocks that contain a revision or a later one. */
   blocksFrom(revision: number): readonly RunBlock[] {
     return this.#blocks.slice(Math.max(0, lastUpTo(this.#blocks, revision)));

@@ -234,6 +234,17 @@ describe('a member alone', () => {
     expect(ago(life, 0.5, 5, 15)).toEqual([11, 10, undefined]);
   });
 
+  it('knows that a store from etcd was unchanged from the start until the first write', () => {
+    const life = new Life();
+    life.write('ann');
+    life.commit();
+    life.committed = 10;
+    life.kill(600_000);
+    life.clock.passed += 600_000;
+    life.write('ann');
+    expect(ago(life, 5, 15)).toEqual([10, undefined]);
+  });
+
   it.each([3_600_000, -3_600_000])('knows what was written before and after its clock was wrong for a while: by %i ms', (wrongMs) => {
     expect(ago(hour(wrongMs, 41, 46), 1, 10, 14, 17, 19, 21, 30, 50)).toEqual([60, 51, 47, undefined, undefined, 40, 31, 11]);
   });
