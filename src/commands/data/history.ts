@@ -7,7 +7,7 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { messageJson } from '../printers/json.ts';
 import { hex16 } from '../printers/simple.ts';
 import { printable, toBytes } from '../text/quote.ts';
-import { askWritten, type Known, knownColumns, timeText } from '../kv/known-times.ts';
+import { type Known, knownColumns, timeText, WrittenAsker } from '../kv/known-times.ts';
 
 function simpleText(steps: readonly KeyChange[], known: Known): string {
   const columns = knownColumns(steps, known);
@@ -39,7 +39,8 @@ async function inCluster(inv: Invocation, key: Uint8Array, limit: number): Promi
   if (found.compacted > 0 && process.stderr.isTTY === true)
     stderr(`(changes up to revision ${found.compacted} are compacted; \`--from\` reads them in a continuous backup)\n`);
   const revisions = steps.map(({ kv }) => kv.modRevision);
-  return { steps, known: await askWritten(inv, key, revisions) };
+  const asker = new WrittenAsker(inv);
+  return { steps, known: await asker.ask(key, revisions).finally(() => asker.close()) };
 }
 
 async function inBackups(inv: Invocation, key: Uint8Array, limit: number): Promise<Found> {

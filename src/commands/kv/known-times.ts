@@ -36,44 +36,55 @@ const otherMs = 2000;
 /** A member that did not answer is left out for this long, ms. */
 const silentMs = 60_000;
 
-/** When each member last did not answer, by `performance.now()`; by endpoint. */
-export type SilentMembers = Map<string, number>;
+/** Asks the connected member first, then the others for revisions that it does not know. */
+export class WrittenAsker {
+  readonly #inv: Invocation;
+  /** A client for each endpoint. They stay open, since each new one would log in again. */
+  #members: Promise<ReadonlyMap<string, Client>> | undefined;
+  /** When each member last did not answer, by `performance.now()`; by endpoint. */
+  readonly #silent = new Map<string, number>();
 
-/**
- * Asks the connected member first, then the others for revisions that it does not know.
- *
- * @param silent  pass the same one each time, so that not every question waits for members that are down
- */
-export async function askWritten(
-  inv: Invocation,
-  key: Uint8Array,
-  revisions: readonly number[],
-  silent: SilentMembers = new Map(),
-): Promise<Known> {
-  const client = await inv.client();
-  const known = new Map<number, Written>();
-  /** @returns whether the member answered */
-  const ask = async (from: Client, timeoutMs: number): Promise<boolean> => {
-    try {
-      for (const [revision, written] of await writtenAt(from, key, missingIn(known, revisions), { timeoutMs }))
-        if (written.time !== undefined || !known.has(revision)) known.set(revision, written);
-      return true;
-    } catch (error) {
-      // The changes themselves were read, so show them without times.
-      if (!(error instanceof RpcError)) throw error;
-      return false;
-    }
-  };
-  await ask(client, inv.commandTimeoutMs);
-  if (missingIn(known, revisions).length === 0 || client.endpoints.length < 2) return known;
-  const options = await clientOptions(inv.flags);
-  const others = client.endpoints.filter((endpoint) => performance.now() - (silent.get(endpoint) ?? -Infinity) > silentMs);
-  await Promise.all(
-    others.map(async (endpoint) => {
-      const one = new Client({ ...options, endpoints: [endpoint] });
-      if (!(await ask(one, Math.min(otherMs, inv.commandTimeoutMs)))) silent.set(endpoint, performance.now());
-      one.close();
-    }),
-  );
-  return known;
+  constructor(inv: Invocation) {
+    this.#inv = inv;
+  }
+
+  /** Returns what is known of revisions at which this key was changed. */
+  async ask(key: Uint8Array, revisions: readonly number[]): Promise<Known> {
+    const { commandTimeoutMs } = this.#inv;
+    const client = await this.#inv.client();
+    const known = new Map<number, Written>();
+    /** @returns whether the member answered */
+    const ask = async (from: Client, timeoutMs: number): Promise<boolean> => {
+      try {
+        for (const [revision, written] of await writtenAt(from, key, missingIn(known, revisions), { timeoutMs }))
+          if (written.time !== undefined || !known.has(revision)) known.set(revision, written);
+        return true;
+      } catch (error) {
+        // The changes themselves were read, so show them without times.
+        if (!(error instanceof RpcError)) throw error;
+        return false;
+      }
+    };
+    await ask(client, commandTimeoutMs);
+    if (missingIn(known, revisions).length === 0 || client.endpoints.length < 2) return known;
+    const members = [...(await (this.#members ??= this.#connect(client.endpoints)))];
+    await Promise.all(
+      members
+        .filter(([endpoint]) => performance.now() - (this.#silent.get(endpoint) ?? -Infinity) > silentMs)
+        .map(async ([endpoint, one]) => {
+          if (!(await ask(one, Math.min(otherMs, commandTimeoutMs)))) this.#silent.set(endpoint, performance.now());
+        }),
+    );
+    return known;
+  }
+
+  async #connect(endpoints: readonly string[]): Promise<ReadonlyMap<string, Client>> {
+    const options = await clientOptions(this.#inv.flags);
+    return new Map([...new Set(endpoints)].map((endpoint) => [endpoint, new Client({ ...options, endpoints: [endpoint] })]));
+  }
+
+  /** Closes the connections that it has opened. */
+  async close(): Promise<void> {
+    for (const one of (await this.#members)?.values() ?? []) one.close();
+  }
 }

@@ -15,7 +15,7 @@ import { fromBytes, printable, quote, toBytes } from '../text/quote.ts';
 import { splitLine, trimLine } from '../cli/words.ts';
 import type { Printer } from '../printers/printer.ts';
 import { chosenOutput, outputFlags } from './chosen-output.ts';
-import { askWritten, type SilentMembers, timeText } from './known-times.ts';
+import { timeText, WrittenAsker } from './known-times.ts';
 import { interactiveWatchLine, watchLine, watchRange, type WatchLine } from './watch-request.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
@@ -39,27 +39,44 @@ interface Taker {
   readonly exec: readonly string[];
   readonly env: NodeJS.ProcessEnv;
   /** With `--times`: tells when an event was written and by which user. */
-  readonly timeOf?: ((event: Event) => Promise<string>) | undefined;
+  readonly asker?: WrittenAsker | undefined;
 }
 
-async function show({ printer, exec, env, timeOf }: Taker, batch: WatchBatch): Promise<void> {
+async function show({ printer, exec, env, asker }: Taker, batch: WatchBatch): Promise<void> {
   const response: WatchResponse = batch.raw;
   if (batch.events.length === 0) {
     stdout(`progress notify: ${batch.revision}\n`);
     return;
   }
-  if (timeOf === undefined) printer.print('watch', response);
+  if (asker === undefined) printer.print('watch', response);
   else
-    for (const event of batch.events) {
-      stdout(`${await timeOf(event)}\n`);
+    for await (const [event, line] of withTimes(asker, batch.events)) {
+      stdout(`${line}\n`);
       printer.print('watch', { ...response, events: [event] });
     }
   if (exec.length > 0) for (const event of batch.events) await runFor(event, batch.revision, exec, env);
 }
 
-async function timeLine(inv: Invocation, { kv }: Event, silent: SilentMembers): Promise<string> {
+/** Number of events whose times are asked for at once, so that the output keeps up with the writes. */
+const eventsAsked = 100;
+
+/** Yields each event with the line before it. Events of one revision need only one question. */
+async function* withTimes(asker: WrittenAsker, events: readonly Event[]): AsyncGenerator<readonly [Event, string], void> {
+  let revision: number | undefined;
+  let line = Promise.resolve('');
+  for (let i = 0; i < events.length; i += eventsAsked) {
+    const asked = events.slice(i, i + eventsAsked).map(async (event) => {
+      if (event.kv?.modRevision !== revision) line = timeLine(asker, event);
+      revision = event.kv?.modRevision;
+      return [event, await line] as const;
+    });
+    yield* await Promise.all(asked);
+  }
+}
+
+async function timeLine(asker: WrittenAsker, { kv }: Event): Promise<string> {
   const revision = kv?.modRevision ?? 0;
-  const written = (await askWritten(inv, kv?.key ?? new Uint8Array(0), [revision], silent)).get(revision);
+  const written = (await asker.ask(kv?.key ?? new Uint8Array(0), [revision])).get(revision);
   const time = written?.time === undefined ? 'time unknown' : timeText(written.time);
   const user = written?.user ?? '';
   return `# revision ${revision}, ${time}${user === '' ? '' : `, ${printable(toBytes(user))}`}`;
@@ -244,8 +261,8 @@ export const watch: CommandSpec = {
     const printer = chosen ?? (await inv.printer());
     const times = inv.flags.has('times') && inv.flags.bool('times');
     if (times && printer.format !== 'simple') throw badArgs('--times is only for `--write-out=simple`');
-    const silent: SilentMembers = new Map();
-    const timeOf = times ? (event: Event) => timeLine(inv, event, silent) : undefined;
-    return follow(inv, open(watches, inv.flags, line), { printer, exec: line.exec, env, timeOf }, enoughOf(inv.flags));
+    const asker = times ? new WrittenAsker(inv) : undefined;
+    const taker = { printer, exec: line.exec, env, asker };
+    return follow(inv, open(watches, inv.flags, line), taker, enoughOf(inv.flags)).finally(() => asker?.close());
   },
 };

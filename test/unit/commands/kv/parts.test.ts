@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RangeRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import { KV, Watch } from '../../../../src/api/gen/methods.ts';
+import { Auth, KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { History } from '../../../../src/api/gen/tsetcdpb.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
@@ -214,6 +214,27 @@ it('watch --times does not wait at each event for members that do not answer', a
   expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 3, 4].map((revision) => `# revision ${revision}, time unknown`));
   // The connected member each time, and all of them once.
   expect(members.flatMap(({ asked }) => asked.filter((name) => name === 'Written'))).toHaveLength(5);
+  await Promise.all(members.map((member) => member.close()));
+});
+
+it('watch --times neither logs in nor asks again for each event', async () => {
+  const members = [await ScriptedMember.start(), await ScriptedMember.start()];
+  const header = { revision: 4 };
+  const events = (modRevision: number): object => ({
+    header,
+    events: ['k1', 'k2'].map((key) => ({ kv: { key: Buffer.from(key), modRevision } })),
+  });
+  for (const member of members)
+    member
+      .on(Auth.authenticate, () => ({ token: 't' }))
+      .on(History.written, () => ({}))
+      .onStream(Watch.watch, () => ({ messages: [{ header, created: true }, events(2), events(3), events(4)] }));
+  const endpoints = members.map(({ endpoint }) => endpoint).join();
+  const words = ['watch', 'k', '--prefix', '--rev=2', '--times', '--count=6', '--user=u:p', `--endpoints=${endpoints}`];
+  const { stdout } = await commandLine(words);
+  expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 2, 3, 3, 4, 4].map((revision) => `# revision ${revision}, time unknown`));
+  const count = (name: string): number => members.flatMap(({ asked }) => asked.filter((one) => one === name)).length;
+  expect([count('Authenticate'), count('Written')]).toEqual([3, 9]);
   await Promise.all(members.map((member) => member.close()));
 });
 
