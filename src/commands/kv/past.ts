@@ -149,7 +149,7 @@ export async function revisionAt(inv: Invocation, time: string, isTold: boolean)
   throw new CommandError(
     ExitCode.Error,
     first === undefined
-      ? 'no member remembers times, which only those of tsetcd do, and which neither a gRPC proxy nor a port without HTTP (--listen-client-http-urls) tells: give a revision, or the members themselves as --endpoints'
+      ? 'no member remembers times, which only those of tsetcd do, and which no gRPC proxy, Unix socket or port without HTTP (--listen-client-http-urls) tells: give a revision, or the members themselves as --endpoints'
       : `the time given is ${when.replace('at ', '')}, but the members remember times since ${first} only: give a revision instead`,
   );
 }

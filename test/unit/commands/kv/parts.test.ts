@@ -194,7 +194,7 @@ describe('a revision by its time', () => {
     expect(await get('--at=10m')).toMatchObject({
       code: 1,
       stderr:
-        'Error: no member remembers times, which only those of tsetcd do, and which neither a gRPC proxy nor a port without HTTP (--listen-client-http-urls) tells: give a revision, or the members themselves as --endpoints\n',
+        'Error: no member remembers times, which only those of tsetcd do, and which no gRPC proxy, Unix socket or port without HTTP (--listen-client-http-urls) tells: give a revision, or the members themselves as --endpoints\n',
     });
     a.pages['/revision?ago=600'] = () => '{"revision":"5","since":"x"}';
     expect((await get('--at=10m')).stderr).toContain('no member remembers times');
