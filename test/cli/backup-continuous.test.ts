@@ -174,6 +174,22 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await backup('show', 'newest', '--at=0s')).toBe('newest\nlate\n');
   });
 
+  it('takes a backup that was made while no run followed, not the state before that outage', async () => {
+    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    await client.put('outage', 'before');
+    await (await follow('--to=outage')).end('SIGTERM');
+    await client.put('outage', 'during');
+    await commandLine(['backup', 'run', '--to=outage'], options);
+    const atMs = Date.now();
+    await until('the next second', () => Date.now() > atMs + 1000);
+    await client.put('outage', 'after');
+    await (await follow('--to=outage')).end('SIGTERM');
+    const show = (at: string): ReturnType<typeof commandLine> => commandLine(['backup', 'show', 'outage', '--from=outage', at], options);
+    const shown = await show(`--at=${new Date(atMs).toISOString()}`);
+    expect([shown.stdout, shown.stderr]).toEqual(['outage\nduring\n', expect.not.stringContaining('is older')]);
+    expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
+  });
+
   it('keeps the whole cluster, also for a user who sees one namespace', async () => {
     const following = await follow('--to=namespaced', '--namespace=app/');
     await client.put('elsewhere', '1');

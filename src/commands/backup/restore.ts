@@ -10,11 +10,19 @@ import type { BaseOf } from './continuous/moment.ts';
 import type { Past } from './continuous/past-of.ts';
 import type { LastWhole, OpenedBackup } from './difference/backup-file.ts';
 import { decryptFlags, keyRingOf } from './key-flags.ts';
+import type { KeyRing } from './key-ring.ts';
 import { memberFlags, memberOf, nextSteps } from './new-cluster.ts';
 import { atMs, from, type Opened, whichFlags, withPlace } from './open-place.ts';
 
-/** Returns the backup selected by the flags, and hints about it and other backups. */
-async function wanted(inv: Invocation, { backups, place }: Opened): Promise<{ readonly entry: Entry; readonly hints: readonly string[] }> {
+interface Chosen {
+  readonly entry: Entry;
+  /** What the user should know about it and other backups. */
+  readonly hints: readonly string[];
+}
+
+/** Returns the backup selected by the flags. */
+async function wanted(inv: Invocation, all: Opened, keys: KeyRing): Promise<Chosen> {
+  const { backups, place } = all;
   const { flags } = inv;
   if (flags.given('at') && flags.given('backup')) throw badArgs('--at and --backup cannot be given together');
   const wantedName = flags.string('backup');
@@ -30,7 +38,15 @@ async function wanted(inv: Invocation, { backups, place }: Opened): Promise<{ re
   const nowMs = Date.now() + backups.clocksDifferMs;
   const entry = backups.choose(catalogue, place.name, { atMs: at, nowMs, clusterId: flags.string('cluster-id') });
   const reach = new backups.Reach(files, nowMs);
-  const taken = reach.latest(catalogue, entry, at);
+  const furthest = reach.latest(catalogue, entry, at);
+  let taken = furthest;
+  if (at !== undefined && taken !== entry && entry.corrupt !== true) {
+    // Changes that a run read after an outage have the time of their arrival. A backup that was made
+    // during the outage has them earlier.
+    const { revisionAt } = await import('./continuous/past-of.ts');
+    const [older = Infinity, newer = 0] = await Promise.all([taken, entry].map((one) => revisionAt(all, keys, reach, one, at)));
+    if (older < newer) taken = entry;
+  }
   const hints = [...backups.newerLeftOut(catalogue, entry, at), ...corruptHint(taken, backups.soundBeside(catalogue, taken))];
   if (taken !== entry) {
     const why = entry.corrupt === true && taken.corrupt !== true ? ofCorrupt(entry) : 'the changes behind this one lead further';
@@ -51,7 +67,7 @@ async function wanted(inv: Invocation, { backups, place }: Opened): Promise<{ re
         : `${which} contains ${name}, whose time is later by the clock of ${host}, ${time}: a clock was wrong${more}`,
     );
   }
-  const further = backups.olderButFurther(catalogue, taken, (one) => reach.of(one));
+  const further = backups.olderButFurther(catalogue, furthest, (one) => reach.of(one));
   const before = backups.lastBefore(catalogue, entry);
   if (further !== undefined)
     hints.push(
@@ -96,9 +112,9 @@ export async function opened(
 ): Promise<{ readonly entry: Entry; readonly file: OpenedBackup; readonly past: Past }> {
   const { baseForRevision, pastOf } = await import('./continuous/past-of.ts');
   const base = await baseForRevision(inv, all);
-  const { entry, hints } =
-    base === undefined ? await wanted(inv, all) : { entry: base.base, hints: revisionHints(base, inv.flags.int('revision')) };
   const keys = await keyRingOf(inv, all.backups);
+  const { entry, hints } =
+    base === undefined ? await wanted(inv, all, keys) : { entry: base.base, hints: revisionHints(base, inv.flags.int('revision')) };
   keys.check(entry);
   stderr(`taking ${entry.name} of ${entry.time}, revision ${entry.revision}\n${hints.map((hint) => `${hint}\n`).join('')}`);
   await prepare?.(entry);

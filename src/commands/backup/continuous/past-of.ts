@@ -6,6 +6,7 @@ import { BoltStore, type StoreContent } from '../../../store/bbolt/bolt-store.ts
 import type { Invocation } from '../../cli/invocation.ts';
 import { badArgs } from '../../process/exit.ts';
 import { stderr } from '../../process/output.ts';
+import { BackupError } from '../backup-error.ts';
 import type { Entry } from '../catalogue.ts';
 import { type BackupFile, contentOf } from '../difference/backup-file.ts';
 import type { KeyRing } from '../key-ring.ts';
@@ -14,7 +15,7 @@ import type { Stored } from '../place.ts';
 import { readStates } from './line.ts';
 import { type BaseOf, baseOf, changesFrom, ChangesMissing, type ChangesOptions } from './moment.ts';
 import { type Changes, PastStore, PieceGone } from './past.ts';
-import { Reach, revisionOf } from './reach.ts';
+import { nameStepMs, Reach, revisionOf } from './reach.ts';
 import { Scratch } from './scratch.ts';
 import { clockDoubts, missingEnd } from './shortfall.ts';
 import { writeSnapshot } from './snapshot-of.ts';
@@ -78,6 +79,30 @@ export async function readChanges(
     } catch (error) {
       if (!(error instanceof PieceGone || error instanceof ChangesMissing) || attempt === attempts) throw error;
     }
+  }
+}
+
+/**
+ * The revision that a backup and its changes give for a time; undefined if they cannot be read. The
+ * names of pieces do not tell it: a piece that ends after the time may begin after it, too.
+ */
+export async function revisionAt(
+  { place, tool }: Opened,
+  keys: KeyRing,
+  reach: Reach,
+  entry: Entry,
+  atMs: number,
+): Promise<number | undefined> {
+  // Skip the pieces that certainly end before the time.
+  const revision = reach.way(entry).findLast(({ timeMs }) => timeMs + nameStepMs <= atMs)?.to ?? entry.revision;
+  const scratch = new Scratch(tool.disk);
+  try {
+    return (await readChanges({ ...entry, revision }, { place, keys, scratch, moment: { atMs } })).changes.revision;
+  } catch (error) {
+    if (error instanceof BackupError) return undefined;
+    throw error;
+  } finally {
+    scratch.close();
   }
 }
 
