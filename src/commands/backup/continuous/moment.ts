@@ -47,7 +47,13 @@ export function baseOf({ entries }: Catalogue, files: readonly Stored[], revisio
     throw new BackupError(`no backup leads to revision ${revision}`, '`backup list` shows which revisions can be restored');
   if (bases.some((e) => e.clusterId !== base.clusterId))
     throw new BackupError(`backups of several clusters lead to revision ${revision}`, `choose one: ${clusterFlags(bases)}`);
-  return { base, other: bases.find((e) => e !== base && e.clusterId === base.clusterId && leadsThere(e)) };
+  // The user may mean a cluster whose backups do not lead there.
+  if (ofCluster.some((e) => e.clusterId !== base.clusterId))
+    throw new BackupError(
+      `the place has backups of several clusters, and only those of one lead to revision ${revision}`,
+      `if you mean that one, give ${clusterFlags(bases)}`,
+    );
+  return { base, other: bases.find((e) => e !== base && leadsThere(e)) };
 }
 
 /**

@@ -292,6 +292,9 @@ it('finds a sound backup for a revision, and names one that leads there in anoth
   expect(() => found(corrupt, made('another', 15, { trace, clusterId: 'another' }))).toThrow(
     /several clusters lead to revision 12; choose one: --cluster-id=.* or --cluster-id=another /,
   );
+  expect(() => found(later, made('behind', 5, { clusterId: 'another' }))).toThrow(
+    /only those of one lead to revision 12; if you mean that one, give --cluster-id=\S+ \(later /,
+  );
 });
 
 it('knows an earlier backup whose changes lead to the same state, for a damaged one', async () => {
