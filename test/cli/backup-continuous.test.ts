@@ -311,6 +311,19 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(past.stderr).toContain(`changes from revision ${second} to ${second} are missing in half`);
   });
 
+  it('says that the changes are missing in a copy of the backups alone', async () => {
+    await (await follow('--to=bare')).end('SIGTERM');
+    for (const name of readdirSync(join(place.dir, 'bare'))) if (/\.(changes|line)$/.test(name)) rmSync(join(place.dir, 'bare', name));
+    for (const words of [
+      ['backup', 'show', 'copied'],
+      ['backup', 'verify'],
+      ['history', 'copied'],
+    ]) {
+      const { code, stdout, stderr } = await commandLine([...words, '--from=bare'], { cwd: place.dir });
+      expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('*.changes) are missing in bare')]);
+    }
+  });
+
   it('misses no changes that --keep removed and a later backup contains', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {

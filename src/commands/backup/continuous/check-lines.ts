@@ -34,8 +34,9 @@ export function loneChanges(files: readonly Stored[], entries: readonly Entry[])
  */
 export async function* checkLines(place: Place, files: readonly Stored[], entries: readonly Entry[]): AsyncGenerator<LineCheck, void> {
   const reach = new Reach(files);
-  for (const [line, state] of await readStates(place, files)) {
-    const missing = entries.some((e) => e.line === line) ? await missingEnd(place, line, state) : undefined;
+  const states = await readStates(place, files);
+  for (const line of new Set(entries.flatMap((e) => e.line ?? []))) {
+    const missing = await missingEnd(place, line, states.get(line));
     // A copy of a place to which a run writes always lacks some, and can be restored nevertheless.
     if (missing !== undefined) yield { isSound: true, text: missing };
   }

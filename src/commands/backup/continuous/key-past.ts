@@ -70,8 +70,10 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
     reader.close();
     if (!hasRead) throw first;
     reader.changes.sort((a, b) => a.kv.modRevision - b.kv.modRevision);
-    for (const [line, state] of await readStates(place, files)) {
-      const isUnread = state.revision > reader.reached && used.some((e) => e.line === line);
+    const states = await readStates(place, files);
+    for (const line of new Set(used.flatMap((e) => e.line ?? []))) {
+      const state = states.get(line);
+      const isUnread = state === undefined || state.revision > reader.reached;
       const missing = isUnread ? await missingEnd(place, line, state) : undefined;
       if (missing !== undefined) reader.faults.push(missing);
     }

@@ -132,8 +132,9 @@ export async function pastOf(inv: Invocation, { place, tool, quiet }: Opened, en
       stderr(`the changes behind it go on to revision ${last}: --revision=${last} takes them, too\n`);
     const isBackup = changes.revision === revisionOf(entry);
     const content: Past['content'] = (backup) => (isBackup ? backup : new PastStore(backup, changes));
-    const state = next === undefined && moment.revision === undefined ? (await readStates(place, files)).get(entry.line ?? '') : undefined;
-    const missing = state && (await missingEnd(place, entry.line ?? '', state));
+    const line = next === undefined && moment.revision === undefined ? entry.line : undefined;
+    const state = line === undefined ? undefined : (await readStates(place, files)).get(line);
+    const missing = line === undefined ? undefined : await missingEnd(place, line, state);
     if (missing !== undefined) stderr(`${missing}\n`);
     else if (state !== undefined && moment.atMs !== undefined) {
       // The state tells nothing about changes that end earlier, as after `--keep`. And a run that was

@@ -2,7 +2,7 @@
 import { type Entry, readCatalogue } from '../catalogue.ts';
 import type { Place, Stored } from '../place.ts';
 import { linesIn } from './line.ts';
-import type { LineState } from './line-state.ts';
+import { lineFile, type LineState } from './line-state.ts';
 import type { Changes } from './past.ts';
 import type { PieceName } from './piece.ts';
 import { nameStepMs, revisionOf, wayFrom } from './reach.ts';
@@ -33,9 +33,13 @@ export function clockDoubts(entry: Entry, files: readonly Stored[], changes: Cha
 
 /**
  * Returns a message if a run had written further changes that are not in the place, which happens
- * when somebody copies a place while a run writes to it.
+ * when somebody copies a place while a run writes to it, or copies only the backups.
+ * @param state  undefined if the place has neither the file of the line nor any piece
  */
-export async function missingEnd(place: Place, line: string, { revision }: LineState): Promise<string | undefined> {
+export async function missingEnd(place: Place, line: string, state: LineState | undefined): Promise<string | undefined> {
+  if (state === undefined)
+    return `the changes of a continuous backup (${lineFile(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
+  const { revision } = state;
   // List the files again, since a run may have written more before it updated the state.
   const files = await place.list();
   const ends = (linesIn(files).get(line) ?? []).map(({ to }) => to);
