@@ -324,6 +324,27 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     }
   });
 
+  it('names a later backup that has the revision, when the way to it is damaged or needs another key', async () => {
+    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const show = (...flags: string[]): ReturnType<typeof commandLine> =>
+      commandLine(['backup', 'show', 'spare', '--from=spare', ...flags], options);
+    const advised = async (...flags: string[]): Promise<string[]> =>
+      /does not need that file: (.*)/.exec((await show(...flags)).stderr)?.[1]?.split(' ') ?? [];
+    const following = await follow('--to=spare');
+    const { revision } = (await client.put('spare', '1')).header;
+    await client.put('spare', '2');
+    writeFileSync(join(place.dir, 'spare.key'), 'a'.repeat(64));
+    const key = '--encryption-key-file=spare.key';
+    await commandLine(['backup', 'run', '--to=spare', key], options);
+    await client.put('spare', '3');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    expect((await show(key, ...(await advised(key, `--revision=${revision}`)))).stdout).toBe('spare\n1\n');
+    const dir = join(place.dir, 'spare');
+    for (const name of readdirSync(dir)) if (name.endsWith('.changes')) writeFileSync(join(dir, name), 'damaged');
+    expect((await show(key, ...(await advised(`--revision=${revision}`)))).stdout).toBe('spare\n1\n');
+    expect((await show(key, ...(await advised()))).stdout).toBe('spare\n2\n');
+  });
+
   it('misses no changes that --keep removed and a later backup contains', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {

@@ -35,6 +35,17 @@ export class KeyRing {
     return entry.keyId !== undefined && this.#empty;
   }
 
+  /** Whether `check` accepts the backup. */
+  fits(entry: Entry): boolean {
+    try {
+      this.check(entry);
+      return true;
+    } catch (error) {
+      if (error instanceof BackupError) return false;
+      throw error;
+    }
+  }
+
   /**
    * Checks by means of the entry whether these keys can decrypt the backup, so that a wrong key is
    * reported before gigabytes are downloaded. @throws BackupError

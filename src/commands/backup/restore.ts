@@ -18,6 +18,8 @@ interface Chosen {
   readonly entry: Entry;
   /** What the user should know about it and other backups. */
   readonly hints: readonly string[];
+  /** A newer backup that has the state at this revision without any changes. */
+  readonly spare?: { readonly entry: Entry; readonly revision: number };
 }
 
 /** Returns the backup selected by the flags. */
@@ -78,7 +80,8 @@ async function wanted(inv: Invocation, all: Opened, keys: KeyRing): Promise<Chos
     const what = before.isUnclear ? 'nothing shows that this cluster goes on from' : 'this cluster was made anew or restored after';
     hints.push(`${what} ${last.name} of ${last.time}, revision ${reach.of(last)}; ${reach.flagsFor(last)} takes that one`);
   }
-  return { entry: taken, hints };
+  const hasSpare = taken !== entry && entry.corrupt !== true;
+  return { entry: taken, hints, ...(hasSpare && { spare: { entry, revision: Math.max(1, entry.revision) } }) };
 }
 
 function corruptHint(entry: Entry, sound?: Entry): string[] {
@@ -91,14 +94,25 @@ function corruptHint(entry: Entry, sound?: Entry): string[] {
 const ofCorrupt = ({ memberId }: Entry): string =>
   `it ${memberId === 'unknown' ? 'may come' : 'comes'} from a member whose data differed from that of other members`;
 
-/** What to tell the user about the backup that was chosen for `--revision`. */
-function revisionHints({ base, other }: BaseOf, revision: number): string[] {
-  if (other === undefined) return corruptHint(base);
-  const flags = `--backup=${other.name} --revision=${revision}`;
-  return [
-    ...corruptHint(base),
-    `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; ${flags} takes that one`,
-  ];
+/** The backup that was chosen for `--revision`. */
+function chosenFor({ base, other, later }: BaseOf, revision: number): Chosen {
+  const hints = corruptHint(base);
+  if (other !== undefined)
+    hints.push(
+      `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; --backup=${other.name} --revision=${revision} takes that one`,
+    );
+  return { entry: base, hints, ...(later && { spare: { entry: later, revision } }) };
+}
+
+/** Names the spare backup in an error, if that backup gives more than the chosen one can. */
+async function withSpare(error: unknown, { entry: chosen, spare }: Chosen, { backups }: Opened, keys: KeyRing): Promise<unknown> {
+  const { ChangesBroken } = await import('./continuous/moment.ts');
+  if (spare === undefined || !(error instanceof backups.BackupError)) return error;
+  const { entry, revision } = spare;
+  if (error instanceof ChangesBroken ? error.reached >= revision : keys.fits(chosen) || !keys.fits(entry)) return error;
+  return new backups.BackupError(error.message, `a later backup does not need that file: --backup=${entry.name} --revision=${revision}`, {
+    cause: error,
+  });
 }
 
 /**
@@ -113,12 +127,17 @@ export async function opened(
   const { baseForRevision, pastOf } = await import('./continuous/past-of.ts');
   const base = await baseForRevision(inv, all);
   const keys = await keyRingOf(inv, all.backups);
-  const { entry, hints } =
-    base === undefined ? await wanted(inv, all, keys) : { entry: base.base, hints: revisionHints(base, inv.flags.int('revision')) };
-  keys.check(entry);
-  stderr(`taking ${entry.name} of ${entry.time}, revision ${entry.revision}\n${hints.map((hint) => `${hint}\n`).join('')}`);
-  await prepare?.(entry);
-  const past = await pastOf(inv, all, entry, keys);
+  const chosen = base === undefined ? await wanted(inv, all, keys) : chosenFor(base, inv.flags.int('revision'));
+  const { entry, hints } = chosen;
+  let past: Past;
+  try {
+    keys.check(entry);
+    stderr(`taking ${entry.name} of ${entry.time}, revision ${entry.revision}\n${hints.map((hint) => `${hint}\n`).join('')}`);
+    await prepare?.(entry);
+    past = await pastOf(inv, all, entry, keys);
+  } catch (error) {
+    throw await withSpare(error, chosen, all, keys);
+  }
   try {
     return { entry, file: await all.backups.openBackup(all.place, entry, keys), past };
   } catch (error) {

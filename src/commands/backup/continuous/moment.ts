@@ -26,6 +26,8 @@ export interface BaseOf {
    * the revision may be another state.
    */
   readonly other: Entry | undefined;
+  /** A later backup of the same history that still has the revision, and so needs no changes. */
+  readonly later: Entry | undefined;
 }
 
 /**
@@ -53,7 +55,10 @@ export function baseOf({ entries }: Catalogue, files: readonly Stored[], revisio
       `the place has backups of several clusters, and only those of one lead to revision ${revision}`,
       `if you mean that one, give ${clusterFlags(bases)}`,
     );
-  return { base, other: bases.find((e) => e !== base && leadsThere(e)) };
+  const later = ofCluster.findLast(
+    (e) => e !== base && historyId(e) === historyId(base) && e.corrupt !== true && (e.revision === revision || hasHistory(e, revision)),
+  );
+  return { base, other: bases.find((e) => e !== base && leadsThere(e)), later };
 }
 
 /**
