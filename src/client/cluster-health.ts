@@ -75,7 +75,7 @@ export interface Finding {
 }
 
 /** Shares and sizes from which a warning is given. */
-const quotaNear = 0.8;
+export const quotaNear = 0.8;
 const fragmentedShare = 0.5;
 const fragmentedBytes = 64 * 1024 * 1024;
 /** Log entries by which a member may lag behind the leader without a warning. */

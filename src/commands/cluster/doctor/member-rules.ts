@@ -1,7 +1,7 @@
 /** Findings about the members as a cluster: majority, versions, data, space, users. */
 import { compareVersions, minorText, serverVersion } from '../../../base/version.ts';
 import type { DowngradeInfo, Member } from '../../../api/gen/etcdserverpb.ts';
-import { findingsOf, leadsOwnCluster, type MemberLine } from '../../../client/cluster-health.ts';
+import { findingsOf, leadsOwnCluster, type MemberLine, quotaNear } from '../../../client/cluster-health.ts';
 import type { Case, Finding } from './case.ts';
 import { isLoopback } from '../../../client/hosts.ts';
 import { idOf, knowsLeader, sourceOf } from '../../../client/sighting.ts';
@@ -224,7 +224,10 @@ function apartText(c: Case, a: bigint, b: bigint): [what: string, remedy: string
 }
 
 function noSpace(c: Case, id: bigint): Finding {
-  const isFull = ({ status }: MemberLine): boolean => status !== undefined && status.quota > 0 && status.dbSize >= status.quota;
+  // An etcd raises the alarm as soon as a write would exceed its quota, so it may never reach it.
+  const hasAlarm = (m: MemberLine): boolean => c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
+  const isFull = (m: MemberLine): boolean =>
+    m.status !== undefined && m.status.quota > 0 && m.status.dbSize >= m.status.quota * (hasAlarm(m) ? quotaNear : 1);
   const learners = c.lines().filter((m) => m.learner && isFull(m));
   const first = learners.map((m) => `${c.command(`member remove ${m.id}`)}; `).join('');
   const names = learners.map((m) => c.nameOf(BigInt(`0x${m.id}`))).join(', ');

@@ -480,14 +480,19 @@ describe('members', () => {
   });
 
   it('with a full learner, which would raise the alarm again, lose that one first', () => {
-    const remedy = (dbSize: number): string | undefined =>
+    const remedy = (dbSize: number, alarmed = 1n): string | undefined =>
       findings({
-        alarms: [{ memberID: 1n, alarm: 1 }],
+        alarms: [{ memberID: alarmed, alarm: 1 }],
         members: membersOf({}, {}, { isLearner: true }),
-        visits: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize })],
+        visits: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize, dbSizeQuota: 1e9 })],
       }).find((f) => f.id === 'no-space')?.remedy;
     expect(remedy(1e9)).toMatch(/^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3: a full learner/);
     expect(remedy(1000)).toMatch(/^tsetcd compaction /);
+    // An etcd raises the alarm before it reaches its quota.
+    expect(remedy(0.99e9, 3n)).toMatch(/^tsetcd member remove 3 /);
+    expect(remedy(0.99e9)).toMatch(/^tsetcd compaction /);
+    // Its quota was raised since.
+    expect(remedy(0.5e9, 3n)).toMatch(/^tsetcd compaction /);
   });
 
   it('whose data differ, get no remedy for another alarm that would clear this one', () => {
