@@ -31,6 +31,12 @@ export function reasonIn(error: unknown): string | undefined {
   return found === undefined ? undefined : reasonOf(found.status);
 }
 
+/** Whether a call failed because nobody answered it in time, or no member could serve it just then. */
+export function isUnserved(error: unknown): boolean {
+  const code = rpcErrorIn(error)?.code;
+  return code === Code.DeadlineExceeded || code === Code.Unavailable;
+}
+
 function isTooMuch(error: unknown): boolean {
   const reason = reasonIn(error);
   if (reason === 'tooManyOps' || reason === 'requestTooLarge') return true;

@@ -5,12 +5,12 @@ import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { reasonOf } from '../../client/errors.ts';
 import { isProxyList } from '../../client/members-of.ts';
-import { rpcErrorIn } from '../../client/portions.ts';
+import { isUnserved, rpcErrorIn } from '../../client/portions.ts';
 import { spareOf, type Voting } from '../../client/spare.ts';
 import { type MemberPresence, mayRelyOn } from '../../client/presence.ts';
 import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
 import type { Invocation } from '../cli/invocation.ts';
-import { rpcFailure } from '../cli/rpc-failure.ts';
+import { rpcFailure, rpcText } from '../cli/rpc-failure.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { stderr, stdout } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
@@ -75,6 +75,11 @@ function checkDryRun(inv: Invocation, members: readonly Member[], { id, peerURLs
     throw rpcFailure(new RpcError(errors.peerURLExist));
 }
 
+function notListed(error: unknown): CommandError {
+  const cause = rpcErrorIn(error);
+  return new CommandError(ExitCode.Error, `nothing was done: the members could not be listed: ${rpcText(cause)}`, { cause });
+}
+
 /**
  * Says how many members may fail before and after the change. Always shown with a confirmation;
  * otherwise on a terminal, if the number decreases.
@@ -89,10 +94,14 @@ async function mayChange(inv: Invocation, { deed, items, spare, advice = () => '
   };
   const isWatched = process.stderr.isTTY === true;
   const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
-  // A login that fails ends the command. A look that fails does not: the cluster judges the change, too.
+  // A login that fails ends the command. A look that is refused does not: the cluster judges the change, too.
   if (looksFirst) await inv.client();
   const surveyed = looksFirst ? survey() : undefined;
-  const found = await surveyed?.catch(() => undefined);
+  const found = await surveyed?.catch((error: unknown) => {
+    // After an election, the change might get through although the list did not.
+    if (check !== undefined && isUnserved(error)) throw notListed(error);
+    return undefined;
+  });
   if (found !== undefined) check?.(found.present);
   let told = false;
   const look = async (): Promise<Outlook> => {
@@ -298,7 +307,7 @@ const remove: CommandSpec = {
   summary: 'Remove a member',
   about: [
     'Removes a member for good: its id never comes back, and its data directory is of no more use.',
-    'tsetcd refuses a removal after which the remaining members could not write; called as etcdctl, it leaves that to the cluster.',
+    'tsetcd refuses a removal after which the remaining members could not write; called as etcdctl, or through a gRPC proxy, it leaves that to the cluster.',
   ],
   examples: [
     { command: 'member remove 8e9e05c52164694d', about: 'by its id' },

@@ -41,6 +41,20 @@ it.each([[[]], [['--yes']], [['--dry-run']]])('is refused when no majority would
   expect(removed).toEqual([]);
 });
 
+it('is not sent unchecked when the list of members comes too late, as during an election', async () => {
+  three[0]?.hold(Cluster.memberList);
+  const { code, stderr } = await remove(['2', '--command-timeout=300ms']);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was done: the members could not be listed')]);
+  expect(removed).toEqual([]);
+  await remove(['2', '--writes-may-stop']);
+  expect(removed).toEqual([2n]);
+});
+
+it('is left to the cluster behind a gRPC proxy, which does not list the members', async () => {
+  three[0]?.on(Cluster.memberList, () => ({ members: [{ name: 'proxy' }] }));
+  expect([(await remove(['2'])).code, removed]).toEqual([0, [2n]]);
+});
+
 it('goes on for the voter that is missed anyway, with --writes-may-stop, and as etcdctl', async () => {
   await remove(['3']);
   await remove(['2', '--writes-may-stop']);
