@@ -4,6 +4,7 @@
  */
 import { Cluster } from '../../api/gen/methods.ts';
 import { hostOf, isLoopback } from '../../client/hosts.ts';
+import { isUnserved } from '../../client/portions.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { protectedAt, protectedCluster, readContexts } from './contexts.ts';
 import type { Invocation } from './invocation.ts';
@@ -44,6 +45,12 @@ export interface Question {
  */
 export type Weight = 'small' | 'usual' | 'large';
 
+/** The port of a loopback address; undefined for other addresses. */
+function loopbackPort(endpoint: string): string | undefined {
+  const url = endpoint.includes('://') ? endpoint : `http://${endpoint}`;
+  return isLoopback(hostOf(url)) ? /:(\d+)\/*$/.exec(url)?.[1] : undefined;
+}
+
 /**
  * The protected context that has the address of a member of the command's cluster. The command line may
  * name another member, or the same one by another name.
@@ -52,12 +59,17 @@ async function protectedByMembers(inv: Invocation): Promise<string | undefined> 
   const { env } = inv.program;
   if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
   const { endpoints } = await inv.client();
-  // If the cluster does not answer or refuses, the command itself reports that.
-  const list = await inv.call(Cluster.memberList, { linearizable: false }).catch(() => undefined);
-  // The loopback address of a member on another machine is not the one that a context means.
-  const isLocal = endpoints.some((endpoint) => isLoopback(hostOf(endpoint.includes('://') ? endpoint : `http://${endpoint}`)));
-  const urls = (list?.members ?? []).flatMap((m) => m.clientURLs).filter((url) => isLocal || !isLoopback(hostOf(url)));
-  return protectedAt(urls, env);
+  const list = await inv.call(Cluster.memberList, { linearizable: false }).catch((error: unknown) => {
+    // Without an answer, the cluster may be a protected one. A refusal is left to the command's own call.
+    if (isUnserved(error)) throw error;
+    return undefined;
+  });
+  const urls = (list?.members ?? []).flatMap((m) => m.clientURLs);
+  // Loopback addresses are those of this machine only if the command reaches a member at one of them.
+  // Those of another machine or of a container are not the ones that a context means.
+  const reached = endpoints.map(loopbackPort);
+  const isLocal = urls.some((url) => loopbackPort(url) !== undefined && reached.includes(loopbackPort(url)));
+  return protectedAt(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);
 }
 
 /**

@@ -1,10 +1,12 @@
 // Settings under names: what is kept, which of them a command line takes, and what a protected cluster asks for.
 import { chmodSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { Cluster, KV } from '../../../../src/api/gen/methods.ts';
 import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { changeContexts, type Contexts, readContexts } from '../../../../src/commands/cli/contexts.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { ScriptedMember } from '../scripted-member.ts';
 
 const home = scratch().dir;
 const folder = join(home, 'tsetcd');
@@ -169,6 +171,22 @@ describe('a protected cluster', () => {
     expect([code, stderr]).toEqual([1, expect.stringContaining('cluster prod is protected')]);
     await context('add', 'prod', '--endpoints=127.0.0.1:1', '--protected');
     expect(await line(['del', 'p/', '--prefix', `--endpoints=${other}`])).toMatchObject({ code: 0, stdout: '2\n' });
+  });
+
+  it('is not mistaken for a cluster in a container, which advertises the same loopback address', async () => {
+    const other = await ScriptedMember.start();
+    onTestFinished(() => other.close());
+    other.on(Cluster.memberList, () => ({ members: [{ ID: 1n, clientURLs: [...desk.member.endpoints] }] }));
+    other.on(KV.deleteRange, () => ({ deleted: 7 }));
+    expect(await line(['del', 'p/', '--prefix', `--endpoints=${other.url}`])).toMatchObject({ code: 0, stdout: '7\n' });
+  });
+
+  it('is not changed at an address whose list of members comes too late', async () => {
+    const other = await ScriptedMember.start();
+    onTestFinished(() => other.close());
+    other.hold(Cluster.memberList).on(KV.deleteRange, () => ({ deleted: 7 }));
+    const { code } = await line(['del', 'p/', '--prefix', `--endpoints=${other.url}`, '--command-timeout=300ms']);
+    expect([code, other.asked]).toEqual([1, ['MemberList']]);
   });
 
   it('asks before a transaction deletes a range, but not a single key', async () => {
