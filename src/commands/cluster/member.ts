@@ -75,6 +75,13 @@ function checkDryRun(inv: Invocation, members: readonly Member[], { id, peerURLs
     throw rpcFailure(new RpcError(errors.peerURLExist));
 }
 
+/** Leaves out the endpoints of members that are cut off: a change that is sent there only times out. */
+async function avoidCutOff(inv: Invocation, present: readonly MemberPresence[]): Promise<void> {
+  const client = await inv.client();
+  const others = client.endpoints.filter((endpoint) => !present.some((m) => m.presence === 'cut-off' && m.endpoint === endpoint));
+  if (others.length > 0 && others.length < client.endpoints.length) client.endpoints = others;
+}
+
 function notListed(error: unknown): CommandError {
   const cause = rpcErrorIn(error);
   return new CommandError(ExitCode.Error, `nothing was done: the members could not be listed: ${rpcText(cause)}`, { cause });
@@ -102,7 +109,10 @@ async function mayChange(inv: Invocation, { deed, items, spare, advice = () => '
     if (check !== undefined && isUnserved(error)) throw notListed(error);
     return undefined;
   });
-  if (found !== undefined) check?.(found.present);
+  if (found !== undefined) {
+    check?.(found.present);
+    await avoidCutOff(inv, found.present);
+  }
   let told = false;
   const look = async (): Promise<Outlook> => {
     told = true;

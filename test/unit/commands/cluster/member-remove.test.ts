@@ -50,6 +50,19 @@ it('is not sent unchecked when the list of members comes too late, as during an 
   expect(removed).toEqual([2n]);
 });
 
+it('is not sent to an endpoint that is cut off', async () => {
+  three[2]?.hold(Cluster.memberRemove);
+  // Calls take turns at the endpoints, beginning with the one that connects first.
+  for (const order of [
+    [0, 2],
+    [2, 0],
+  ]) {
+    const endpoints = order.map((i) => three[i]?.url).join();
+    expect((await commandLine(['member', 'remove', '3', `--endpoints=${endpoints}`])).code).toBe(0);
+  }
+  expect(removed).toEqual([3n, 3n]);
+}, 30_000);
+
 it('is left to the cluster behind a gRPC proxy, which does not list the members', async () => {
   three[0]?.on(Cluster.memberList, () => ({ members: [{ name: 'proxy' }] }));
   expect([(await remove(['2'])).code, removed]).toEqual([0, [2n]]);
