@@ -66,7 +66,7 @@ async function protectedByMembers(inv: Invocation): Promise<string | undefined> 
   });
   const urls = (list?.members ?? []).flatMap((m) => m.clientURLs);
   // Loopback addresses are those of this machine only if the command reaches a member at one of them.
-  // Those of another machine or of a container are not the ones that a context means.
+  // A context does not mean the loopback address of another machine, or of a container.
   const reached = endpoints.map(loopbackPort);
   const isLocal = urls.some((url) => loopbackPort(url) !== undefined && reached.includes(loopbackPort(url)));
   return protectedAt(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);
