@@ -40,7 +40,7 @@ export async function refuseEnding(options: Options, own: Own): Promise<void> {
   const hasLeft = own.left.length > 0;
   if (!config.forceNewCluster && !hasLeft) return forgetOthersRan(disk, paths.memberDir);
   const words: Words = hasLeft
-    ? { what: 'this one, which was forced to go on alone (cluster rescue) while they were away,', remedy: copyText(config) }
+    ? { what: 'this one, which was forced to go on alone (cluster rescue) while they were away,', remedy: copyText(options) }
     : { what: '--force-new-cluster', remedy: 'Start it without the flag' };
   const path = `${paths.memberDir}/${othersRanName}`;
   const why =
@@ -108,9 +108,11 @@ async function whomItWouldEnd(
 }
 
 /** How to start with the data from before the rescue. */
-function copyText({ dataDir, walDir }: BootstrapOptions['config']): string {
-  // The copy may have been started already, with the log that the rescue has changed.
-  const copy = `${dataDir.replace(/(\.before-rescue(\.\d+)?)?\/*$/, '')}.before-rescue`;
+function copyText({ config: { dataDir, walDir }, disk }: Options): string {
+  const beside = `${dataDir.replace(/\/+$/, '')}.before-rescue`;
+  // This directory may be a copy itself: one that was rescued in its turn, or one that was started with
+  // the log that the rescue has changed.
+  const copy = disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
   const log = walDir === '' ? '' : `, with --wal-dir at the copy of its log beside that (${copy}.wal)`;
   return (
     `Start it with the copy of its data directory that the rescue kept: ${copy}, or before-rescue in it; of several, the one with the highest number${log}. ` +

@@ -6,11 +6,12 @@
  * new copy gets another name. The raft log tells them apart: until something is written, it only gets
  * entries that belong to the rescue and the start after it.
  */
+import { equalBytes } from '../../base/bytes.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
 import { copyTree } from '../bootstrap/copy-tree.ts';
 import { type DataPaths, dataPaths } from '../bootstrap/data-dir.ts';
-import { isOfLoneStart } from '../bootstrap/left-unwritten.ts';
-import { EntryType } from '../../raft/types.ts';
+import { isOfLoneStart, leftUnwritten } from '../bootstrap/left-unwritten.ts';
+import { type Entry, EntryType } from '../../raft/types.ts';
 import { parentOf } from '../../store/files.ts';
 import { diskText, offline, OfflineError } from './errors.ts';
 import { type RaftState, readRaftState } from './move.ts';
@@ -23,6 +24,12 @@ const copiesMax = 1000;
 interface Kept {
   readonly copy: string;
   readonly raft: RaftState;
+}
+
+/** The preferred name of a copy, and whether its log lies beside it. */
+interface Where {
+  readonly wanted: string;
+  readonly logIsElsewhere: boolean;
 }
 
 /** The default name for the copy of a data directory. */
@@ -120,6 +127,27 @@ export function copyBeforeRescue(tool: Tool, paths: DataPaths, logIsElsewhere: b
   return kept === undefined || kept.raft.wal.lastIndex === own.wal.lastIndex ? undefined : kept;
 }
 
+/**
+ * The copy that the member has run with instead of its rescued directory, in which nothing was written.
+ * That is how it returns when the others have come back. The copy is then the newer one.
+ */
+export function copyInUse(tool: Tool, paths: DataPaths, logIsElsewhere: boolean, own: RaftState): string | undefined {
+  if (leftUnwritten(own.wal.entries).length === 0) return undefined;
+  const where = { wanted: copyNameOf(paths.dataDir), logIsElsewhere };
+  return findCopy(tool, paths.dataDir, where, (raft) => equalBytes(raft.wal.metadata, own.wal.metadata) && hasMore(raft, own))?.copy;
+}
+
+/** Whether a log ends with an entry that the other lacks, as far as that can still be told. */
+function hasMore(kept: RaftState, own: RaftState): boolean {
+  const { lastIndex } = kept.wal;
+  if (lastIndex > own.wal.lastIndex) return true;
+  const [last, there] = [entryAt(kept, lastIndex), entryAt(own, lastIndex)];
+  // The entries of a rescue have a term that the others may still use.
+  return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
+}
+
+const entryAt = ({ wal, snapshotIndex }: RaftState, index: number): Entry | undefined => wal.entries[index - snapshotIndex - 1];
+
 const namesOf = (wanted: string): string[] => Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
 /**
  * Whether the copy can have this name. The parent of a data directory often belongs to root; or the
@@ -140,22 +168,21 @@ function mayLieAt(disk: Disk, dataDir: string, copy: string): boolean {
   return true;
 }
 
-const logCopyOf = (copy: string): string => `${copy}.wal`;
+export const logCopyOf = (copy: string): string => `${copy}.wal`;
 
 /**
  * Finds the copy that shows the directory as it is now, or as it was before an interrupted or just
  * finished rescue.
  */
-function copyBefore(
-  tool: Tool,
-  dataDir: string,
-  { wanted, logIsElsewhere }: { readonly wanted: string; readonly logIsElsewhere: boolean },
-  own: RaftState,
-): Kept | undefined {
+function copyBefore(tool: Tool, dataDir: string, where: Where, own: RaftState): Kept | undefined {
+  return findCopy(tool, dataDir, where, (raft) => showsBefore(raft, own));
+}
+
+function findCopy(tool: Tool, dataDir: string, { wanted, logIsElsewhere }: Where, fits: (raft: RaftState) => boolean): Kept | undefined {
   for (const copy of [...namesOf(wanted), ...namesOf(innerNameOf(dataDir))]) {
     if (tool.disk.stat(copy) === undefined) continue;
     const raft = readCopy(tool, dataPaths({ dataDir: copy, walDir: logIsElsewhere ? logCopyOf(copy) : '' }));
-    if (raft !== undefined && showsBefore(raft, own)) return { copy, raft };
+    if (raft !== undefined && fits(raft)) return { copy, raft };
   }
   return undefined;
 }
@@ -176,12 +203,12 @@ function showsBefore(kept: RaftState, own: RaftState): boolean {
   const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
   // A member that went on with this copy instead, beside the others, has other entries there.
   const isRescue = since[0] === undefined || since[0].Type === EntryType.EntryConfChange;
-  return term !== undefined && term === termAt(kept, lastIndex) && isRescue && since.every(isOfLoneStart);
+  return term !== undefined && term === termAt(kept, lastIndex) && !hasMore(kept, own) && isRescue && since.every(isOfLoneStart);
 }
 
 /** The term of the entry at an index; undefined when the log does not have it, or no longer. */
-export const termAt = ({ wal, snapshotIndex, snapshotTerm }: RaftState, index: number): number | undefined =>
-  index === snapshotIndex ? snapshotTerm : wal.entries[index - snapshotIndex - 1]?.Term;
+export const termAt = (raft: RaftState, index: number): number | undefined =>
+  index === raft.snapshotIndex ? raft.snapshotTerm : entryAt(raft, index)?.Term;
 
 /** Copies a folder; it appears under its name only when it is complete. */
 function copyWhole({ disk }: Tool, from: string, to: string): void {

@@ -26,7 +26,7 @@ import { Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
 import { acceptLostEntries, lostEntriesText } from '../wal/lost-entries.ts';
 import { diskText, offline, OfflineError } from './errors.ts';
-import { copyBeforeRescue, keepCopy, termAt } from './kept-copy.ts';
+import { copyBeforeRescue, copyInUse, keepCopy, logCopyOf, termAt } from './kept-copy.ts';
 import { openMemberDir } from './member-dir.ts';
 import { readRaftState } from './move.ts';
 import { stripped } from './new-data-dir.ts';
@@ -71,6 +71,13 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
     try {
       const own = readRaftState(tool, paths);
       const before = copyBeforeRescue(tool, paths, walDir !== '', own);
+      const used = before === undefined ? copyInUse(tool, paths, walDir !== '', own) : undefined;
+      if (used !== undefined)
+        throw new OfflineError(
+          `nothing was done: ${paths.dataDir} was rescued before, and nothing was written there since, but the member has run with the copy ${used}. ` +
+            `That has entries which ${paths.dataDir} lacks: give it instead${walDir === '' ? '' : `, with --wal-dir ${logCopyOf(used)}`}. ` +
+            `To go on with ${paths.dataDir} all the same, move the copy away`,
+        );
       const raft = before?.raft ?? own;
       const { wal, snapshotIndex, snapshotTerm } = raft;
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(wal.metadata);

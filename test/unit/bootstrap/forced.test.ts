@@ -127,6 +127,12 @@ it('names the copy of the log, too, when that lies elsewhere', async () => {
     );
 });
 
+it('names the copy of a copy that was rescued in its turn', async () => {
+  const disk = newDisk();
+  disk.mkdir('/data.before-rescue.before-rescue', 0o700);
+  await expect(start({ ...rescued, disk, dataDir: '/data.before-rescue' })).rejects.toThrow('kept: /data.before-rescue.before-rescue,');
+});
+
 it('is refused at the former address, whatever the flags advertise', async () => {
   await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow('--force-new-cluster would end them');
 });

@@ -242,6 +242,20 @@ describe('one that goes on alone', () => {
     expect(await makeSole(tool, options)).toBe('/copy.2');
   });
 
+  it.each([[[1, 2, 2]], [[1, 2, 4]], [[1, 2, 4, 4, 4]]])('is refused when the member has run with the copy instead: %j', async (terms) => {
+    await member('m1', terms, 3);
+    disk.rename('/m1', '/used');
+    await member('m1', [1, 2], 3);
+    await makeSole(tool, { ...options, copy: copyNameOf('/m1') });
+    disk.removeTree('/m1.before-rescue');
+    disk.rename('/used', '/m1.before-rescue');
+    await expect(readSurvivor(tool, '/m1', '')).rejects.toThrow('the member has run with the copy /m1.before-rescue.');
+    expect(await readSurvivor(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
+    // Each has writes of its own now.
+    await serve('/m1');
+    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ lastIndex: 8 });
+  });
+
   it('is seen as it was before, until something is written: a rescue of several can be repeated', async () => {
     await member('m1', [1, 2], 3);
     await member('m2', [1], 3);
