@@ -74,6 +74,10 @@ export const rescue: CommandSpec = {
     checkTogether(left.found);
     const doubts = await refuseLiving(inv, newest, left.found);
     stdout(report(left, newest, doubts));
+    if (walDir !== '')
+      stdout(
+        `  The log in ${walDir} is that of ${nameOf(newest, newest.memberId)}: check that ${newest.dataDir} is the same member's directory.\n`,
+      );
     checkDoubts(inv, doubts);
     if (flags.bool('dry-run')) return 0;
     if (!flags.bool('yes')) {

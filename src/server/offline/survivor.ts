@@ -28,7 +28,7 @@ import { acceptLostEntries, lostEntriesText } from '../wal/lost-entries.ts';
 import { diskText, offline, OfflineError } from './errors.ts';
 import { copyBeforeRescue, copyInUse, keepCopy, logCopyOf, termAt } from './kept-copy.ts';
 import { openMemberDir } from './member-dir.ts';
-import { readRaftState } from './move.ts';
+import { type RaftState, readRaftState } from './move.ts';
 import { stripped } from './new-data-dir.ts';
 import { openStore } from './store.ts';
 import type { Tool } from './tool.ts';
@@ -84,6 +84,10 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
       const store = await openStore(tool, paths.dataDir, { locked: true });
       try {
         const members = membersIn(store);
+        if (walDir !== '' && !isLogOf(store, own, memberId))
+          throw new OfflineError(
+            `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with`,
+          );
         // Its store forgets the others at the first start, but they may be back.
         const left = leftUnwritten(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
@@ -106,6 +110,24 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
       release();
     }
   });
+}
+
+/**
+ * Whether a log can be that of the store's member. A store does not name its member, so the log of
+ * another member of the cluster passes if it reaches as far.
+ */
+function isLogOf(store: Pick<BackendView, 'entries'>, raft: RaftState, memberId: MemberId): boolean {
+  const index = consistentIndexOf(store.entries('meta'));
+  const members = membersIn(store);
+  const isAdded = ({ Type, Index, Data }: Entry): boolean =>
+    Index > index && Type === EntryType.EntryConfChange && ConfChangeCodec.decode(Data).nodeId === memberId;
+  const isKnown = members.some((m) => m.id === memberId) || removedIn(store, []).has(memberId) || raft.wal.entries.some(isAdded);
+  return index <= raft.wal.lastIndex && (isKnown || members.length === 0);
+}
+
+function consistentIndexOf(meta: readonly (readonly [Uint8Array, Uint8Array])[]): number {
+  const index = meta.find(([key]) => utf8Text(key) === 'consistent_index')?.[1];
+  return index === undefined ? 0 : decodeMetaIndex(index);
 }
 
 function removedIn(store: Pick<BackendView, 'entries'>, entries: readonly Entry[]): ReadonlySet<MemberId> {
@@ -233,8 +255,7 @@ async function membership(tool: Tool, dataDir: string, snapshotIndex: number): P
       (['members', 'members_removed', 'cluster', 'meta'] as const).map((name) => [name as string, store.entries(name)]),
     );
     const entries = (bucket: string): [Uint8Array, Uint8Array][] => buckets.get(bucket) ?? [];
-    const index = entries('meta').find(([key]) => utf8Text(key) === 'consistent_index')?.[1];
-    const consistentIndex = index === undefined ? 0 : decodeMetaIndex(index);
+    const consistentIndex = consistentIndexOf(entries('meta'));
     if (consistentIndex < snapshotIndex)
       throw new OfflineError(
         `${dataDir} holds a snapshot that has not become its store yet: start the member for a moment, then stop it and try again`,

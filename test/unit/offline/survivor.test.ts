@@ -83,6 +83,13 @@ describe('a look at a directory', () => {
     await expect(readSurvivor(tool, '/none', '')).rejects.toThrow('no such file or directory');
   });
 
+  it('refuses the log of another cluster', async () => {
+    const dir = await member('m1', [], 3, '/wal');
+    const other = { initialCluster, initialClusterToken: 'other', initialAdvertisePeerUrls: url('m1') };
+    await restoreSnapshot(tool, { ...restoreDefaults, ...other, name: 'm1', dataDir: '/other', walDir: '/other-wal' });
+    await expect(readSurvivor(tool, dir, '/other-wal')).rejects.toThrow('the log in /other-wal does not belong to /m1');
+  });
+
   it('names the data directory when a path inside it was given', async () => {
     const dir = await member('m1', []);
     for (const inside of ['member', 'member/snap/db', 'member/wal/'])

@@ -89,6 +89,11 @@ Going on with m1 alone:
     );
   });
 
+  it('says whose log --wal-dir has named', async () => {
+    logs = [log(2n, [1, 1], { dataDir: '/m1' })];
+    expect((await rescue(['/m1', '--wal-dir=/wal', '--dry-run'])).stdout).toContain('The log in /wal is that of m2: check that /m1 is');
+  });
+
   it('says when a majority is left after all', async () => {
     logs = [log(1n, [1, 1], { commit: 1 }), log(3n, [1, 1])];
     expect((await rescue(['/m1', '/m3', '--dry-run'])).stdout).toBe(`Cluster c, 3 members:
