@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 
 /** Time for all streams together in one turn of the event loop, ms. */
 const turnMs = 4;
-/** A stream that has waited this long sends a chunk before all others, ms. */
+/** A stream that has waited this long may send a chunk before shorter ones, ms. */
 export const starvedMs = 1000;
 /** Pause before the next look while streams wait for their connection, ms. */
 const parkedMs = 5;
@@ -34,6 +34,8 @@ export class StreamTurns {
   readonly #clock: Clock;
   #streams: Streaming[] = [];
   #isDeferred = false;
+  /** Whether a starved stream went first in the last turn. */
+  #hadStarved = false;
   #parked: Timer | undefined;
 
   constructor(clock: Clock) {
@@ -54,8 +56,10 @@ export class StreamTurns {
 
   readonly #turn = (): void => {
     const clock = this.#clock;
-    const nowMs = clock.mono();
-    const rank = (s: Streaming): number => (s.state === 'ready' && nowMs - s.readySinceMs >= starvedMs ? -1 : s.rowsLeft);
+    // Of hundreds of streams, some are always starved. They must not take every turn from short lists.
+    const starved = this.#hadStarved ? undefined : this.#mostStarved();
+    this.#hadStarved = starved !== undefined;
+    const rank = (s: Streaming): number => (s === starved ? -1 : s.rowsLeft);
     this.#isDeferred = false;
     this.#streams = this.#streams.filter((s) => s.state !== 'over').sort((a, b) => rank(a) - rank(b));
     // More chunks would only share such a connection with the one that is on its way.
@@ -75,6 +79,12 @@ export class StreamTurns {
     // Nothing tells when a client stops reading the stream that has the connection.
     if (isAnyParked) this.#parked ??= clock.after(parkedMs, this.#lookAgain);
   };
+
+  #mostStarved(): Streaming | undefined {
+    let oldest: Streaming | undefined;
+    for (const s of this.#streams) if (s.state === 'ready' && s.readySinceMs < (oldest?.readySinceMs ?? Infinity)) oldest = s;
+    return oldest !== undefined && this.#clock.mono() - oldest.readySinceMs >= starvedMs ? oldest : undefined;
+  }
 
   readonly #lookAgain = (): void => {
     this.#parked = undefined;

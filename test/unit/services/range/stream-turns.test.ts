@@ -78,3 +78,16 @@ it('lets a long stream send although shorter ones keep its connection busy', () 
   clock.settle(() => steps === 'ab', 1000);
   expect(clock.mono() - sinceMs).toBe(starvedMs);
 });
+
+it('leaves every second turn to the shortest stream while others starve, and serves those in order', () => {
+  const starving = (name: string, rows: number, ms: number): Stream =>
+    new Stream(name, rows, { after: 'held', readySinceMs: clock.mono() - starvedMs - ms });
+  starving('b', 100, 2);
+  starving('a', 200, 3);
+  starving('c', 50, 1);
+  new Stream('x', 3);
+  // Each step takes a whole turn.
+  clock.lookMs = 4;
+  clock.drain();
+  expect(steps).toBe('axbxcx');
+});
