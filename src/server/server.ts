@@ -396,6 +396,10 @@ async function recover(options: ServerOptions, parts: RecoveryParts, undo: Undo)
       await store.swap(metadata);
       return store.backend;
     },
+    copyInUse: async (own) => {
+      const { copyInUse } = await import('./offline/kept-copy.ts');
+      return copyInUse({ disk, storageLog: log }, paths, config.walDir !== '', own);
+    },
   });
   undo.push(async () => {
     state.snapshotter.close();

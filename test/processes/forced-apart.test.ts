@@ -182,6 +182,26 @@ it('a rescued member does not start when they have come back before anything was
   expect(await Promise.all([a, b, c].map((m) => cluster.client(m).getText('new')))).toEqual(['value', 'value', 'value']);
 }, 300_000);
 
+it('a rescued directory does not start after its member has returned to them with the copy, although they are away again', async () => {
+  const [a, b, c] = await apart();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  const [file = '', ...words] = command;
+  const { dataDir } = c.options;
+  const copy = `${dataDir}.before-rescue`;
+  expect(await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members'])).toMatchObject({ code: 0 });
+  renameSync(dataDir, `${dataDir}.rescued`);
+  renameSync(copy, dataDir);
+  for (const m of [a, b, c]) m.spawn();
+  for (const m of [a, b, c]) await m.ready();
+  await cluster.client(c).put('new', 'value');
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  renameSync(dataDir, copy);
+  renameSync(`${dataDir}.rescued`, dataDir);
+  c.spawn();
+  expect(await c.exit).toMatchObject({ code: 1 });
+  expect(c.log).toContain(`Start it with --data-dir ${copy}.`);
+}, 300_000);
+
 it('a member that was removed while it was down ends', async () => {
   const [a, b, c] = await apart();
   const id = await cluster.id(b);

@@ -12,6 +12,7 @@ import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
 import { type WalObserver } from '../wal/wal.ts';
 import { type DataPaths } from './data-dir.ts';
+import type { Replay } from '../wal/replay.ts';
 import type { UrlComparison } from './same-urls.ts';
 
 export interface BootstrapOptions {
@@ -41,6 +42,15 @@ export interface BootstrapOptions {
    * interrupted that replacement.
    */
   readonly installDatabase: (metadata: SnapshotMetadata) => Promise<Backend>;
+  /** Finds the copy from before a rescue, if the member has run with it instead of this directory. */
+  readonly copyInUse?: ((own: OwnLog) => Promise<string | undefined>) | undefined;
+}
+
+/** A member's log after its newest snapshot. */
+export interface OwnLog {
+  readonly wal: Pick<Replay, 'metadata' | 'entries' | 'lastIndex'>;
+  readonly snapshotIndex: number;
+  readonly snapshotTerm: number;
 }
 
 export interface Bootstrapped {

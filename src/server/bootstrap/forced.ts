@@ -15,7 +15,7 @@ import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import { membersIn } from '../membership/conf-state.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
-import { BootstrapError, type BootstrapOptions } from './bootstrap-options.ts';
+import { BootstrapError, type BootstrapOptions, type OwnLog } from './bootstrap-options.ts';
 
 /** What would end the other members, and how to start this one instead. */
 interface Words {
@@ -60,6 +60,21 @@ export async function refuseEnding(options: Options, own: Own): Promise<void> {
     log.warn('failed to note that other members run: do not start this one again before they are stopped', { path, error: error.message });
   }
   throw new BootstrapError(`${why}. To go on with this data alone, stop the others first, and remove ${path}`);
+}
+
+/**
+ * Refuses a rescued directory when the member has returned to the others with its copy. The settings of
+ * its service may still name this one, and after a power failure the others do not run yet.
+ *
+ * @throws BootstrapError
+ */
+export async function refuseOutdated({ config: { dataDir, walDir }, copyInUse }: BootstrapOptions, own: OwnLog): Promise<void> {
+  const copy = await copyInUse?.(own);
+  if (copy === undefined) return;
+  throw new BootstrapError(
+    `${dataDir} was forced to go on alone (cluster rescue), but this member has run with the copy ${copy} since: here it would serve older data, and end the other members. ` +
+      `Start it with --data-dir ${copy}${walDir === '' ? '' : ` --wal-dir ${copy}.wal`}. To go on with ${dataDir} all the same, move the copy away`,
+  );
 }
 
 /** @throws DiskError */

@@ -4,7 +4,7 @@
  */
 import { type Bootstrapped, type BootstrapOptions, emptyStart } from './bootstrap-options.ts';
 import { refuseCopy } from './copied-data.ts';
-import { refuseEnding } from './forced.ts';
+import { refuseEnding, refuseOutdated } from './forced.ts';
 import { begin, founding } from './founding.ts';
 import { leftUnwritten } from './left-unwritten.ts';
 import { checkLearners, othersWithData, remotesOf } from './joining.ts';
@@ -46,7 +46,9 @@ export async function restart(options: BootstrapOptions, walOptions: WalOptions,
     if (empty && backend.consistentIndex === 0) return await startAgain(options, former, snapshotter);
     refuseForeign(options, former, snapshotter);
     await refuseCopy({ ...options, backend }, former);
-    await refuseEnding({ ...options, backend }, { ...former, left: leftUnwritten(recovered.entries) });
+    const left = leftUnwritten(recovered.entries);
+    if (left.length > 0) await refuseOutdated(options, { wal: recovered, snapshotIndex, snapshotTerm });
+    await refuseEnding({ ...options, backend }, { ...former, left });
     return await goOn(options, former, snapshotter);
   } catch (error) {
     await wal.close();

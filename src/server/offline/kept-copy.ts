@@ -8,6 +8,7 @@
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
+import type { OwnLog } from '../bootstrap/bootstrap-options.ts';
 import { copyTree } from '../bootstrap/copy-tree.ts';
 import { type DataPaths, dataPaths } from '../bootstrap/data-dir.ts';
 import { isOfLoneStart, leftUnwritten } from '../bootstrap/left-unwritten.ts';
@@ -25,6 +26,8 @@ interface Kept {
   readonly copy: string;
   readonly raft: RaftState;
 }
+
+type Reader = Pick<Tool, 'disk' | 'storageLog'>;
 
 /** The preferred name of a copy, and whether its log lies beside it. */
 interface Where {
@@ -131,14 +134,16 @@ export function copyBeforeRescue(tool: Tool, paths: DataPaths, logIsElsewhere: b
  * The copy that the member has run with instead of its rescued directory, in which nothing was written.
  * That is how it returns when the others have come back. The copy is then the newer one.
  */
-export function copyInUse(tool: Tool, paths: DataPaths, logIsElsewhere: boolean, own: RaftState): string | undefined {
+export function copyInUse(tool: Reader, paths: DataPaths, logIsElsewhere: boolean, own: OwnLog): string | undefined {
   if (leftUnwritten(own.wal.entries).length === 0) return undefined;
   const where = { wanted: copyNameOf(paths.dataDir), logIsElsewhere };
+  // Beside a copy of the latest rescue, the others are from earlier accidents.
+  if (copyBefore(tool, paths.dataDir, where, own) !== undefined) return undefined;
   return findCopy(tool, paths.dataDir, where, (raft) => equalBytes(raft.wal.metadata, own.wal.metadata) && hasMore(raft, own))?.copy;
 }
 
 /** Whether a log ends with an entry that the other lacks, as far as that can still be told. */
-function hasMore(kept: RaftState, own: RaftState): boolean {
+function hasMore(kept: RaftState, own: OwnLog): boolean {
   const { lastIndex } = kept.wal;
   if (lastIndex > own.wal.lastIndex) return true;
   const [last, there] = [entryAt(kept, lastIndex), entryAt(own, lastIndex)];
@@ -146,7 +151,7 @@ function hasMore(kept: RaftState, own: RaftState): boolean {
   return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
 }
 
-const entryAt = ({ wal, snapshotIndex }: RaftState, index: number): Entry | undefined => wal.entries[index - snapshotIndex - 1];
+const entryAt = ({ wal, snapshotIndex }: OwnLog, index: number): Entry | undefined => wal.entries[index - snapshotIndex - 1];
 
 const namesOf = (wanted: string): string[] => Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
 /**
@@ -174,11 +179,11 @@ export const logCopyOf = (copy: string): string => `${copy}.wal`;
  * Finds the copy that shows the directory as it is now, or as it was before an interrupted or just
  * finished rescue.
  */
-function copyBefore(tool: Tool, dataDir: string, where: Where, own: RaftState): Kept | undefined {
+function copyBefore(tool: Reader, dataDir: string, where: Where, own: OwnLog): Kept | undefined {
   return findCopy(tool, dataDir, where, (raft) => showsBefore(raft, own));
 }
 
-function findCopy(tool: Tool, dataDir: string, { wanted, logIsElsewhere }: Where, fits: (raft: RaftState) => boolean): Kept | undefined {
+function findCopy(tool: Reader, dataDir: string, { wanted, logIsElsewhere }: Where, fits: (raft: RaftState) => boolean): Kept | undefined {
   for (const copy of [...namesOf(wanted), ...namesOf(innerNameOf(dataDir))]) {
     if (tool.disk.stat(copy) === undefined) continue;
     const raft = readCopy(tool, dataPaths({ dataDir: copy, walDir: logIsElsewhere ? logCopyOf(copy) : '' }));
@@ -188,7 +193,7 @@ function findCopy(tool: Tool, dataDir: string, { wanted, logIsElsewhere }: Where
 }
 
 /** Undefined when the folder contains no log. */
-function readCopy(tool: Tool, paths: DataPaths): RaftState | undefined {
+function readCopy(tool: Reader, paths: DataPaths): RaftState | undefined {
   try {
     return readRaftState(tool, paths);
   } catch (error) {
@@ -197,7 +202,7 @@ function readCopy(tool: Tool, paths: DataPaths): RaftState | undefined {
   }
 }
 
-function showsBefore(kept: RaftState, own: RaftState): boolean {
+function showsBefore(kept: RaftState, own: OwnLog): boolean {
   const { lastIndex } = kept.wal;
   const term = termAt(own, lastIndex);
   const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
@@ -207,7 +212,7 @@ function showsBefore(kept: RaftState, own: RaftState): boolean {
 }
 
 /** The term of the entry at an index; undefined when the log does not have it, or no longer. */
-export const termAt = (raft: RaftState, index: number): number | undefined =>
+export const termAt = (raft: OwnLog, index: number): number | undefined =>
   index === raft.snapshotIndex ? raft.snapshotTerm : entryAt(raft, index)?.Term;
 
 /** Copies a folder; it appears under its name only when it is complete. */

@@ -197,7 +197,7 @@ function move(tool: Tool, options: MoveOptions, kind: 'etcd' | 'tsetcd', moveSto
 }
 
 /** @throws OfflineError */
-export function readRaftState(tool: Tool, paths: DataPaths): RaftState {
+export function readRaftState(tool: Pick<Tool, 'disk' | 'storageLog'>, paths: DataPaths): RaftState {
   const { disk, storageLog: log } = tool;
   if (disk.stat(paths.walDir) === undefined || listSegments(disk, paths.walDir).length === 0)
     throw new OfflineError(`stat ${paths.walDir}: no such file or directory`, {

@@ -71,7 +71,7 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
     try {
       const own = readRaftState(tool, paths);
       const before = copyBeforeRescue(tool, paths, walDir !== '', own);
-      const used = before === undefined ? copyInUse(tool, paths, walDir !== '', own) : undefined;
+      const used = copyInUse(tool, paths, walDir !== '', own);
       if (used !== undefined)
         throw new OfflineError(
           `nothing was done: ${paths.dataDir} was rescued before, and nothing was written there since, but the member has run with the copy ${used}. ` +
