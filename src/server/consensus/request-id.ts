@@ -2,7 +2,8 @@
  * Unique ids for requests and leases: bits 63…48 are the low 16 bits of the member id, 47…8 the low
  * 40 bits of Unix milliseconds, 7…0 a counter that carries over into the time. In etcd the time is
  * that of the member's start. Here it follows the clock, so that an id in the log tells when the
- * request was proposed; just after a start, it is some seconds too late.
+ * request was proposed. Ids that are ahead of the clock, as after a start, cannot tell that. They
+ * use the upper half of the counter, and all others use the lower half.
  *
  * No id may be issued twice, even by a member that restarted: a caller could get the answer to an
  * earlier request. The clock may have been set back since then, and the last saved time may be too
@@ -25,6 +26,10 @@ const aheadMs = 10_000;
  * by up to this many ms.
  */
 const setBackMs = 600_000;
+/** The bit of the counter that marks an id as ahead of the clock. */
+const aheadBit = 128;
+/** Ids that are ahead by up to this many ms still tell the time. A burst of requests causes that. */
+const slackMs = 100;
 
 export class RequestIds {
   /** The upper 16 bits, at their position in the high word. */
@@ -35,6 +40,7 @@ export class RequestIds {
   readonly #followsClock: boolean;
   /** The latest time that the clock has shown, ms since 1970. */
   #clockMs: number;
+  #isAhead: boolean;
 
   /**
    * @param savedMs  the last saved value of `newestMs` before the start; 0 for a new member;
@@ -45,6 +51,7 @@ export class RequestIds {
     this.#followsClock = savedMs !== undefined;
     this.#clockMs = Math.max(wallMs, savedMs ?? 0);
     this.#low = (Math.floor(firstMs(wallMs, savedMs)) % msRange) * 256;
+    this.#isAhead = savedMs !== 0;
   }
 
   /** Updates the time for later ids. It never goes back, so that no id is issued twice. */
@@ -53,6 +60,7 @@ export class RequestIds {
     if (wallMs > this.#clockMs) this.#clockMs = wallMs;
     const low = (Math.floor(wallMs) % msRange) * 256;
     if (low > this.#low || this.#low - low > 2 ** 47) this.#low = low;
+    this.#isAhead = this.#timeOf(this.#low, wallMs) > wallMs + slackMs;
   }
 
   /** The time that the next start needs, ms since 1970. Save it regularly. */
@@ -62,11 +70,11 @@ export class RequestIds {
 
   /**
    * Time at which this member issued an id, ms since 1970, if that was in the 17 years around
-   * `nearMs`; undefined for ids of other members.
+   * `nearMs`; undefined for ids of other members, and for those that were ahead of the clock.
    */
   timeOf(id: bigint, nearMs: number): number | undefined {
     const low = this.lowOf(id);
-    return low < 0 || !this.#followsClock ? undefined : this.#timeOf(low, nearMs);
+    return low < 0 || !this.#followsClock || isMarked(low) ? undefined : this.#timeOf(low, nearMs);
   }
 
   #timeOf(low: number, nearMs: number): number {
@@ -76,7 +84,9 @@ export class RequestIds {
 
   /** The lower 48 bits of a new id. They identify a request within this member. */
   nextLow(): number {
-    this.#low = (this.#low + 1) % 2 ** 48;
+    let low = this.#low + 1;
+    if (isMarked(low) !== this.#isAhead) low += aheadBit - (low % aheadBit);
+    this.#low = low % 2 ** 48;
     return this.#low;
   }
 
@@ -96,6 +106,8 @@ export class RequestIds {
     return (high & 0xffff) * two32 + Number(id & 0xffffffffn);
   }
 }
+
+const isMarked = (low: number): boolean => low % 256 >= aheadBit;
 
 /**
  * The time in the first id after a start. Two starts with the same saved time differ by the clock.

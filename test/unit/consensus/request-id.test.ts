@@ -5,13 +5,13 @@ it('an id is two bytes of the member, five of the moment it started and one that
   const ids = new RequestIds(0x1234_5678_9abc_def0n, 0xab_0123_4567_89 + 0.9, 0);
   const low = ids.nextLow();
   expect(ids.id(low).toString(16)).toBe('def0012345678901');
-  for (let i = 0; i < 255; i++) ids.nextLow();
+  for (let i = 0; i < 127; i++) ids.nextLow();
   expect(ids.id(ids.nextLow()).toString(16)).toBe('def0012345678a01');
 });
 
 it('counts on behind the last one of its 48 bits', () => {
   const ids = new RequestIds(1n, 2 ** 40 - 1, 0);
-  for (let i = 0; i < 255; i++) ids.nextLow();
+  for (let i = 0; i < 127; i++) ids.nextLow();
   expect([ids.nextLow(), ids.nextLow()]).toEqual([0, 1]);
 });
 
@@ -29,7 +29,7 @@ it('an id tells when its member gave it, and none is given twice when the clock 
   for (const [wall, told] of [
     [start, start],
     [start + 5000, start + 5000],
-    [start + 4000, start + 5000],
+    [start + 4000, undefined],
     [start + 3_600_000, start + 3_600_000],
   ] as const) {
     ids.passTime(wall);
@@ -52,7 +52,25 @@ it('an id tells when its member gave it, and none is given twice when the clock 
   // Without knowing the newest one, ids are of another half than all of these, and do not tell the time. The life after it tells it again.
   const blind = new RequestIds(7n, start);
   blind.passTime(start + 5000);
-  expect([blind.nextLow(), blind.timeOf(blind.id(1), start)]).toEqual([((start + 2 ** 39) % 2 ** 40) * 256 + 1, undefined]);
+  expect([blind.nextLow(), blind.timeOf(blind.id(1), start)]).toEqual([((start + 2 ** 39) % 2 ** 40) * 256 + 128, undefined]);
   const after = new RequestIds(7n, start, blind.newestMs(start));
-  expect(after.timeOf(after.id(after.nextLow()), start)).toBeGreaterThan(start);
+  after.passTime(start + 700_000);
+  expect(after.timeOf(after.id(after.nextLow()), start)).toBe(start + 700_000);
+});
+
+it('ids that are ahead of the clock after a start tell no time, and all others do', () => {
+  const start = 1_790_000_000_000;
+  const ids = new RequestIds(7n, start, start - 1000);
+  let last = 0;
+  for (let wall = start; wall < start + 12_000; wall += 500) {
+    ids.passTime(wall);
+    for (let i = 0; i < 300; i++) {
+      const low = ids.nextLow();
+      expect(low).toBeGreaterThan(last);
+      last = low;
+      const told = ids.timeOf(ids.id(low), wall);
+      if (wall < start + 10_000) expect(told).toBeUndefined();
+      else expect(Math.abs((told ?? 0) - wall)).toBeLessThan(100);
+    }
+  }
 });
