@@ -228,7 +228,7 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
-  undo.push(() => times.close());
+  undo.push(() => times.flush().finally(() => times.close()));
   const store = await openStore(options, { paths, metrics, fatality, times, peerTls }, undo);
 
   log.info('bootstrapping cluster');

@@ -22,6 +22,7 @@ export interface ClocksFileOptions {
 export class ClocksFile {
   readonly #options: ClocksFileOptions;
   #written: readonly ClockStretch[] = [];
+  #hasFailed = false;
   #isOver = false;
 
   constructor(options: ClocksFileOptions) {
@@ -56,15 +57,27 @@ export class ClocksFile {
 
   /** Does nothing if the list is the one that was written before. */
   write(stretches: readonly ClockStretch[]): void {
-    if (stretches === this.#written || this.#isOver) return;
+    if (stretches !== this.#written) this.#replace(stretches);
+  }
+
+  /** Writes the list if the last write has failed. */
+  retry(stretches: readonly ClockStretch[]): void {
+    if (this.#hasFailed) this.#replace(stretches);
+  }
+
+  #replace(stretches: readonly ClockStretch[]): void {
+    if (this.#isOver) return;
     this.#written = stretches;
+    this.#hasFailed = false;
     const { disk, dir, thread } = this.#options;
     const draft = `${this.#path}.tmp`;
-    const failed = (error: DiskError): void =>
+    const failed = (error: DiskError): void => {
+      this.#hasFailed = true;
       this.#options.log.warn('cannot save when the clock was set; times of earlier revisions may be wrong after a restart', {
         path: this.#path,
         error: error.message,
       });
+    };
     try {
       const file = disk.open(draft, { write: true, create: true, truncate: true });
       const bytes = Buffer.from(`${JSON.stringify({ format, stretches })}\n`);

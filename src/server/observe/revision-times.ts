@@ -447,6 +447,16 @@ export class RevisionTimes {
   }
 
   /**
+   * Saves what could not be saved before, as on a full disk. The store may not commit again for long.
+   *
+   * @param bytesMax  see `TimesFile.write`
+   */
+  retrySave(bytesMax?: number): void {
+    this.#clocks.retry(this.#stretches);
+    this.#file.retry(this.table, this.idMs(), bytesMax);
+  }
+
+  /**
    * Returns what the clock showed when a revision was written. The time is unknown if that clock may
    * have been wrong, or the one of now is. A member alone cannot tell whether its clock was behind.
    */
@@ -507,6 +517,12 @@ export class RevisionTimes {
     const inDoubt = revision === 0 && atMs >= since ? true : undefined;
     const isApart = inDoubt && this.isApart ? true : undefined;
     return `${JSON.stringify({ revision, since: new Date(since).toISOString(), now: new Date(nowMs).toISOString(), inDoubt, isApart })}\n`;
+  }
+
+  /** Makes a last attempt to save after a failure, and waits for it. Call this before `close`. */
+  async flush(): Promise<void> {
+    this.retrySave(Infinity);
+    if (this.#thread.pending > 0) await new Promise((resolve) => this.#thread.submit([], resolve));
   }
 
   /** Call this after the store was closed. */

@@ -35,6 +35,8 @@ const growthBytes = 64 * 1024;
  */
 const askRounds = 12;
 const askAgainMs = 1000;
+/** Interval of attempts to save the times after a failure, ms. */
+const retrySaveMs = 60_000;
 
 export interface TimesUpkeepOptions {
   readonly member: Pick<Member, 'clock' | 'memberId' | 'leader' | 'isLate' | 'cluster' | 'kv' | 'backend'>;
@@ -62,6 +64,7 @@ export class TimesUpkeep {
   #gapsAsked = 0;
   #trimmedBytes = 0;
   #trimmedRev = 0;
+  #retrySaveAtMs = -Infinity;
 
   constructor(options: TimesUpkeepOptions) {
     this.#options = options;
@@ -77,6 +80,10 @@ export class TimesUpkeep {
   }
 
   #lookOn(): void {
+    if (this.#clock.mono() >= this.#retrySaveAtMs) {
+      this.#retrySaveAtMs = this.#clock.mono() + retrySaveMs;
+      this.#options.times.retrySave();
+    }
     this.#look();
     const isSoon = this.#comparison.from(this.#options.member.kv.compactRev) !== undefined;
     this.#next = this.#clock.after(isSoon ? soonMs : lookMs, () => this.#lookOn());

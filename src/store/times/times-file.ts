@@ -63,6 +63,8 @@ export class TimesFile {
    */
   #isOver = false;
   #restsUntil = -Infinity;
+  /** Whether a write has failed, and none was begun since. */
+  #hasFailed = false;
   #file: DiskFile | undefined;
   /** Whether the file is being rewritten under a temporary name. */
   #isDraft = false;
@@ -118,22 +120,32 @@ export class TimesFile {
   /**
    * Writes the part of the table that the file does not have yet. That may take several jobs if it
    * is large.
+   *
+   * @param bytesMax  the size of the first job
    */
-  write(table: TimesTable, idMs: number): void {
+  write(table: TimesTable, idMs: number, bytesMax = stepBytes): void {
     if (this.#isOver || this.#options.clock.mono() < this.#restsUntil) return;
     const ageMs = idMs - this.#idMs;
     if (table === this.#table && table.last === this.#covered && ageMs < idStepMs) return;
     try {
       if (table !== this.#table || this.#end > 2 * table.bytes + spareBytes) this.#beginAnew(table);
-      this.#writeOn(table, idMs);
+      this.#writeOn(table, idMs, bytesMax);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       this.#failed(error);
     }
   }
 
+  /** Like `write`, but only after a failure, and without waiting for the end of the pause. */
+  retry(table: TimesTable, idMs: number, bytesMax?: number): void {
+    if (!this.#hasFailed) return;
+    this.#restsUntil = -Infinity;
+    this.write(table, idMs, bytesMax);
+  }
+
   #beginAnew(table: TimesTable): void {
     const { disk, path } = this.#options;
+    this.#hasFailed = false;
     this.#file?.close();
     this.#file = undefined;
     this.#file = disk.open(`${path}.tmp`, { write: true, create: true, truncate: true });
@@ -144,11 +156,11 @@ export class TimesFile {
     this.#end = headerBytes;
   }
 
-  #writeOn(table: TimesTable, idMs: number): void {
+  #writeOn(table: TimesTable, idMs: number, bytesMax: number): void {
     const { path, thread } = this.#options;
     const file = this.#file as DiskFile;
     const ops: DiskOp[] = [];
-    const frames = this.#nextFrames(table);
+    const frames = this.#nextFrames(table, bytesMax);
     if (frames.length > 0) ops.push({ kind: 'write', file, bytes: frames, position: this.#end });
     this.#end += frames.length;
     if (this.#block === table.blocks.at(-1)) {
@@ -165,18 +177,18 @@ export class TimesFile {
     thread.submit(ops, (error) => {
       if (file !== this.#file) return;
       if (error !== undefined) this.#failed(error);
-      else if (this.#isDraft) this.#writeOn(table, idMs);
+      else if (this.#isDraft) this.#writeOn(table, idMs, stepBytes);
     });
   }
 
-  /** Returns frames for the next blocks, up to `stepBytes`. */
-  #nextFrames(table: TimesTable): Uint8Array {
+  /** Returns frames for the next blocks, up to `bytesMax`. */
+  #nextFrames(table: TimesTable, bytesMax: number): Uint8Array {
     const { blocks } = table;
     const out: Uint8Array[] = [];
     let bytes = 0;
     const first = blocks[0];
     let i = first === undefined || this.#block === undefined ? 0 : Math.max(0, this.#block.number - first.number);
-    for (; i < blocks.length && bytes < stepBytes; i++) {
+    for (; i < blocks.length && bytes < bytesMax; i++) {
       const block = blocks[i] as RunBlock;
       const from = block === this.#block ? this.#blockBytes : 0;
       const content = block.bytes.subarray(from);
@@ -197,6 +209,7 @@ export class TimesFile {
       error: error.message,
     });
     this.#restsUntil = clock.mono() + restMs;
+    this.#hasFailed = true;
     this.#leave();
   }
 

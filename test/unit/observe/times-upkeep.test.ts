@@ -2,17 +2,17 @@
 import { expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../src/base/log.ts';
-import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { RevisionTimes } from '../../../src/server/observe/revision-times.ts';
 import { TimesUpkeep, type TimesUpkeepOptions } from '../../../src/server/observe/times-upkeep.ts';
 import type { Row } from '../../../src/store/backend.ts';
 import { encodeTimes } from '../../../src/store/times/times-file.ts';
 import { TimesTable } from '../../../src/store/times/times-table.ts';
+import { FaultyDisk } from '../../support/faulty-disk.ts';
 import { TestClock } from '../mvcc/test-clock.ts';
 
 class Place {
   readonly clock = new TestClock();
-  readonly disk = new MemoryDisk(this.clock);
+  readonly disk = new FaultyDisk(this.clock);
   times = this.#open();
   readonly asked: bigint[] = [];
   /** Members that were asked to compare clocks. */
@@ -291,4 +291,23 @@ it('keeps a user whose name another member does not know', () => {
   place.pass();
   expect([place.askedMembers, place.times.of(2)]).toEqual([[3n, 2n], { time: 0, user: 'bob' }]);
   upkeep.stop();
+});
+
+it.each(['stops', 'is idle'])('times that did not fit on the disk are saved when there is room and the member %s', async (what) => {
+  const place = new Place();
+  place.times.opened(1);
+  const upkeep = place.start([1n]);
+  place.times.applied(2, InternalRaftRequest.create(), { isLate: false, proposedAt: () => undefined });
+  place.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined);
+  place.times.save();
+  place.clock.drain();
+  place.disk.fault = () => undefined;
+  if (what === 'is idle') place.pass();
+  upkeep.stop();
+  const flushed = what === 'stops' ? place.times.flush() : undefined;
+  place.clock.drain();
+  await flushed;
+  place.restart();
+  expect(place.times.of(2).time).toBeGreaterThan(0);
+  expect(place.disk.stat('./revision-clocks')).toBeDefined();
 });
