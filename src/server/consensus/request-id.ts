@@ -34,8 +34,9 @@ const slackMs = 100;
 export class RequestIds {
   /** The upper 16 bits, at their position in the high word. */
   readonly #prefix: number;
-  /** The lower 48 bits of the newest id. */
-  #low: number;
+  /** The time in the newest id, ms since 1970, and its counter. */
+  #idMs: number;
+  #count = 0;
 
   readonly #followsClock: boolean;
   /** The latest time that the clock has shown, ms since 1970. */
@@ -50,7 +51,7 @@ export class RequestIds {
     this.#prefix = (Number(memberId & 0xffffn) << 16) >>> 0;
     this.#followsClock = savedMs !== undefined;
     this.#clockMs = Math.max(wallMs, savedMs ?? 0);
-    this.#low = (Math.floor(firstMs(wallMs, savedMs)) % msRange) * 256;
+    this.#idMs = Math.floor(firstMs(wallMs, savedMs));
     this.#isAhead = savedMs !== 0;
   }
 
@@ -58,14 +59,19 @@ export class RequestIds {
   passTime(wallMs: number): void {
     if (!this.#followsClock) return;
     if (wallMs > this.#clockMs) this.#clockMs = wallMs;
-    const low = (Math.floor(wallMs) % msRange) * 256;
-    if (low > this.#low || this.#low - low > 2 ** 47) this.#low = low;
-    this.#isAhead = this.#timeOf(this.#low, wallMs) > wallMs + slackMs;
+    if (wallMs >= this.#idMs + 1) {
+      this.#idMs = Math.floor(wallMs);
+      this.#count = 0;
+    }
+    this.#isAhead = this.#idMs > wallMs + slackMs;
   }
 
-  /** The time that the next start needs, ms since 1970. Save it regularly. */
+  /**
+   * The time that the next start needs, ms since 1970. Save it regularly. That start adds at least
+   * `aheadMs`, so its ids begin after the newest one, even if the clock is still behind.
+   */
   newestMs(wallMs: number): number {
-    return this.#followsClock ? this.#clockMs : wallMs + setBackMs;
+    return this.#followsClock ? Math.max(this.#clockMs, this.#idMs + 1 - aheadMs) : wallMs + setBackMs;
   }
 
   /**
@@ -74,20 +80,18 @@ export class RequestIds {
    */
   timeOf(id: bigint, nearMs: number): number | undefined {
     const low = this.lowOf(id);
-    return low < 0 || !this.#followsClock || isMarked(low) ? undefined : this.#timeOf(low, nearMs);
-  }
-
-  #timeOf(low: number, nearMs: number): number {
+    if (low < 0 || !this.#followsClock || isMarked(low)) return undefined;
     const ms = Math.floor(nearMs / msRange) * msRange + Math.floor(low / 256);
     return ms > nearMs + msRange / 2 ? ms - msRange : ms < nearMs - msRange / 2 ? ms + msRange : ms;
   }
 
   /** The lower 48 bits of a new id. They identify a request within this member. */
   nextLow(): number {
-    let low = this.#low + 1;
-    if (isMarked(low) !== this.#isAhead) low += aheadBit - (low % aheadBit);
-    this.#low = low % 2 ** 48;
-    return this.#low;
+    let count = this.#count + 1;
+    if (isMarked(count) !== this.#isAhead) count += aheadBit - (count % aheadBit);
+    this.#idMs += count >> 8;
+    this.#count = count & 255;
+    return (this.#idMs % msRange) * 256 + this.#count;
   }
 
   /** The high word of the id with these lower 48 bits. */

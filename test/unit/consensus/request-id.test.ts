@@ -74,3 +74,32 @@ it('ids that are ahead of the clock after a start tell no time, and all others d
     }
   }
 });
+
+it.each([
+  ['an hour', 3_600_000],
+  ['to 1970', 1_790_000_000_000],
+])('no id is issued twice by a member that restarts while its clock is set back %s', (_, backMs) => {
+  const start = 1_790_000_000_000;
+  let saved = start;
+  let last = 0;
+  for (const sinceMs of [5000, 15_000, 21_000, 15_000]) {
+    const wall = start - backMs + sinceMs;
+    const ids = new RequestIds(7n, wall, saved);
+    ids.passTime(wall);
+    expect(ids.nextLow()).toBeGreaterThan(last);
+    // The counter carries more than 20 seconds over into the time.
+    for (let i = 0; i < 3_000_000; i++) last = ids.nextLow();
+    saved = ids.newestMs(wall);
+  }
+});
+
+it('ids are no further ahead after many quick restarts than after one', () => {
+  let wall = 1_790_000_000_000;
+  let saved = wall;
+  for (let i = 0; i < 20; i++) {
+    wall += 500;
+    const ids = new RequestIds(7n, wall, saved);
+    expect(Math.floor(ids.nextLow() / 256)).toBe((wall + 10_000) % 2 ** 40);
+    saved = ids.newestMs(wall);
+  }
+});
