@@ -447,13 +447,15 @@ export class RevisionTimes {
   }
 
   /**
-   * Saves what could not be saved before, as on a full disk. The store may not commit again for long.
+   * Saves what could not be saved before, as on a full disk, and what other members have told since.
+   * The store may not commit again for long.
    *
    * @param bytesMax  see `TimesFile.write`
    */
   retrySave(bytesMax?: number): void {
     this.#clocks.retry(this.#stretches);
     this.#file.retry(this.table, this.idMs(), bytesMax);
+    if (this.#file.hasOtherThan(this.table)) this.save();
   }
 
   /**

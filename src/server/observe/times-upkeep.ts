@@ -35,7 +35,7 @@ const growthBytes = 64 * 1024;
  */
 const askRounds = 12;
 const askAgainMs = 1000;
-/** Interval of attempts to save the times after a failure, ms. */
+/** Interval of attempts to save times that no commit of the store has saved, ms. */
 const retrySaveMs = 60_000;
 
 export interface TimesUpkeepOptions {

@@ -136,6 +136,11 @@ export class TimesFile {
     }
   }
 
+  /** Whether the file was written from another table than this one. */
+  hasOtherThan(table: TimesTable): boolean {
+    return this.#table !== undefined && this.#table !== table;
+  }
+
   /** Like `write`, but only after a failure, and without waiting for the end of the pause. */
   retry(table: TimesTable, idMs: number, bytesMax?: number): void {
     if (!this.#hasFailed) return;

@@ -311,3 +311,17 @@ it.each(['stops', 'is idle'])('times that did not fit on the disk are saved when
   expect(place.times.of(2).time).toBeGreaterThan(0);
   expect(place.disk.stat('./revision-clocks')).toBeDefined();
 });
+
+it('times that other members told are saved although the store does not commit again', () => {
+  const place = new Place();
+  place.other = new TimesTable();
+  place.other.add(2, 1000, 'bob');
+  place.times.opened(2);
+  place.times.save();
+  const upkeep = place.start([1n, 2n]);
+  place.pass();
+  upkeep.stop();
+  place.clock.drain();
+  place.restart();
+  expect(place.times.of(2)).toEqual({ time: 1000, user: 'bob' });
+});
