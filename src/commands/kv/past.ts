@@ -22,10 +22,10 @@ interface Question {
 /** @throws CommandError */
 function questionOf(text: string): Question {
   const second = Math.floor(pastMomentOf(text) / 1000);
-  if (!Number.isNaN(second)) return { query: `at=${second}`, when: `at ${new Date(second * 1000).toISOString()}` };
+  if (!Number.isNaN(second)) return { query: `at=${Math.max(0, second)}`, when: `at ${new Date(second * 1000).toISOString()}` };
   try {
     const ms = parseDuration(text);
-    if (ms >= 0) return { query: `ago=${ms / 1000}`, when: `${text} ago` };
+    if (ms >= 0) return { query: `ago=${Math.round(ms) / 1000}`, when: `${text} ago` };
   } catch (error) {
     if (!(error instanceof NumberError)) throw error;
   }

@@ -130,10 +130,12 @@ describe('get', () => {
     expect(await desk.fails(['get', 'a', '--at=2999-01-01'])).toMatchObject(toCome);
     expect(await desk.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
     // How finely it remembers is the member's matter.
-    expect(JSON.parse(await desk.ok(['get', 'a', '--at=0s', '-w', 'json']))).toHaveProperty('header');
+    for (const time of ['0s', '1ns'])
+      expect(JSON.parse(await desk.ok(['get', 'a', `--at=${time}`, '-w', 'json']))).toHaveProperty('header');
     const since =
-      /^the time given is (1000h ago|2001-01-01T\S+), but the members remember times since \d{4}-\S+ only: give a revision instead$/;
-    for (const time of ['1000h', '2001-01-01']) expect((await desk.fails(['get', 'a', `--at=${time}`])).error).toMatch(since);
+      /^the time given is (1000h ago|(2001|1960)-01-01T\S+), but the members remember times since \d{4}-\S+ only: give a revision instead$/;
+    for (const time of ['1000h', '2001-01-01', '1960-01-01T00:00:00Z'])
+      expect((await desk.fails(['get', 'a', `--at=${time}`])).error).toMatch(since);
   });
 
   it('by a stream, in one piece and in many', async () => {
