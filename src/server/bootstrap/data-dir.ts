@@ -39,15 +39,22 @@ export class DataDirBusy extends Error {
   readonly code = 'data-dir-busy';
 }
 
+/** Removes slashes at the end. */
+export function stripped(path: string): string {
+  return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path;
+}
+
+/** No path ends with a slash, so that a name with an ending lies beside the directory. */
 export function dataPaths(config: Pick<ServerConfig, 'dataDir' | 'walDir'>): DataPaths {
-  const memberDir = `${config.dataDir}/member`;
+  const dataDir = stripped(config.dataDir);
+  const memberDir = `${dataDir}/member`;
   const snapDir = `${memberDir}/snap`;
   return {
-    dataDir: config.dataDir,
+    dataDir,
     memberDir,
     snapDir,
     backendDir: `${snapDir}/db`,
-    walDir: config.walDir === '' ? `${memberDir}/wal` : config.walDir,
+    walDir: config.walDir === '' ? `${memberDir}/wal` : stripped(config.walDir),
   };
 }
 

@@ -16,6 +16,7 @@ import type { ClusterMember } from '../membership/cluster.ts';
 import { membersIn } from '../membership/conf-state.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions, type OwnLog } from './bootstrap-options.ts';
+import { stripped } from './data-dir.ts';
 
 /** What would end the other members, and how to start this one instead. */
 interface Words {
@@ -124,7 +125,7 @@ async function whomItWouldEnd(
 
 /** How to start with the data from before the rescue. */
 function copyText({ config: { dataDir, walDir }, disk }: Options): string {
-  const beside = `${dataDir.replace(/\/+$/, '')}.before-rescue`;
+  const beside = `${stripped(dataDir)}.before-rescue`;
   // This directory may be a copy itself: one that was rescued in its turn, or one that was started with
   // the log that the rescue has changed.
   const copy = disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;

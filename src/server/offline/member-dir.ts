@@ -5,7 +5,6 @@
 import { dataPaths, type DataPaths, incompleteness } from '../bootstrap/data-dir.ts';
 import { listSegments } from '../wal/replay.ts';
 import { OfflineError } from './errors.ts';
-import { stripped } from './new-data-dir.ts';
 import { takeLock, unlessReadOnly } from './store.ts';
 import type { Tool } from './tool.ts';
 
@@ -31,7 +30,7 @@ export async function openMemberDir(
   options: { readonly reads?: boolean } = {},
 ): Promise<MemberDir> {
   const { disk } = tool;
-  const paths = dataPaths({ dataDir: stripped(dataDir), walDir: walDir === '' ? '' : stripped(walDir) });
+  const paths = dataPaths({ dataDir, walDir });
   const stat = disk.stat(paths.backendDir);
   if (stat === undefined)
     throw new OfflineError(`stat ${paths.backendDir}: no such file or directory`, { hint: whereDataIs(tool, paths.dataDir) });

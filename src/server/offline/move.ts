@@ -16,7 +16,7 @@ import { confStateOf } from '../../raft/confchange/config.ts';
 import { restoreConfig } from '../../raft/confchange/restore.ts';
 import { emptyConfState, ConfChangeType, type ConfState, type MemberId, type Snapshot } from '../../raft/types.ts';
 import { copyFile, copyTree } from '../bootstrap/copy-tree.ts';
-import type { DataPaths } from '../bootstrap/data-dir.ts';
+import { type DataPaths, stripped } from '../bootstrap/data-dir.ts';
 import { othersRanName } from '../bootstrap/forced.ts';
 import { soleByChoiceName } from '../bootstrap/sole-note.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
@@ -38,7 +38,7 @@ import { listSegments, readWal, type Replay, segmentsFrom } from '../wal/replay.
 import { makeDirs, parentOf } from '../../store/files.ts';
 import { offline, OfflineError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
-import { beginDataDir, checkNewDataDir, type NewDataDir, stripped } from './new-data-dir.ts';
+import { beginDataDir, checkNewDataDir, type NewDataDir } from './new-data-dir.ts';
 import { hasFormerRequests, writeShortLog } from './short-log.ts';
 import { storageVersion } from './snapshot-status.ts';
 import { openStore } from './store.ts';

@@ -71,8 +71,3 @@ export function beginDataDir(disk: Disk, dataDir: string, walDir: string): NewDa
     release: () => mark.close(),
   };
 }
-
-/** Removes slashes at the end. */
-export function stripped(path: string): string {
-  return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path;
-}

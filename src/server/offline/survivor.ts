@@ -12,6 +12,7 @@ import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { DiskError } from '../../base/disk.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
+import { stripped } from '../bootstrap/data-dir.ts';
 import { forgetOthersRan } from '../bootstrap/forced.ts';
 import { leftUnwritten } from '../bootstrap/left-unwritten.ts';
 import { soleMember } from '../bootstrap/sole-member.ts';
@@ -29,7 +30,6 @@ import { diskText, offline, OfflineError } from './errors.ts';
 import { copyBeforeRescue, copyInUse, keepCopy, logCopyOf, termAt } from './kept-copy.ts';
 import { openMemberDir } from './member-dir.ts';
 import { type RaftState, readRaftState } from './move.ts';
-import { stripped } from './new-data-dir.ts';
 import { openStore } from './store.ts';
 import type { Tool } from './tool.ts';
 

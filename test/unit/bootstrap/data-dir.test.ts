@@ -22,6 +22,10 @@ it('the log may lie elsewhere', () => {
   expect(dataPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');
 });
 
+it('slashes at the end of a path change nothing', () => {
+  expect(dataPaths({ dataDir: '/srv/data/', walDir: '/fast//' })).toEqual({ ...paths, walDir: '/fast' });
+});
+
 describe('a directory', () => {
   it('is made for its owner alone, each name synced, and held by one', () => {
     const synced: string[] = [];

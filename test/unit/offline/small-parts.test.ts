@@ -9,7 +9,7 @@ import { defragDataDir } from '../../../src/server/offline/defrag.ts';
 import { asOffline, diskText, OfflineError } from '../../../src/server/offline/errors.ts';
 import { hashKv } from '../../../src/server/offline/hash-kv.ts';
 import { migrateFromEtcd, migrateToEtcd } from '../../../src/server/offline/move.ts';
-import { stripped } from '../../../src/server/offline/new-data-dir.ts';
+import { stripped } from '../../../src/server/bootstrap/data-dir.ts';
 import { restoreSnapshot } from '../../../src/server/offline/restore.ts';
 import { partsOf, verifyDigest } from '../../../src/server/offline/snapshot-file.ts';
 import { snapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
