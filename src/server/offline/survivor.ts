@@ -12,7 +12,7 @@ import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { DiskError } from '../../base/disk.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
-import { stripped } from '../bootstrap/data-dir.ts';
+import { type DataPaths, stripped } from '../bootstrap/data-dir.ts';
 import { forgetOthersRan } from '../bootstrap/forced.ts';
 import { leftUnwritten } from '../bootstrap/left-unwritten.ts';
 import { soleMember } from '../bootstrap/sole-member.ts';
@@ -84,10 +84,7 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
       const store = await openStore(tool, paths.dataDir, { locked: true });
       try {
         const members = membersIn(store);
-        if (walDir !== '' && !isLogOf(store, own, memberId))
-          throw new OfflineError(
-            `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with`,
-          );
+        checkLog(store, own, { paths, logIsElsewhere: walDir !== '' });
         // Its store forgets the others at the first start, but they may be back.
         const left = leftUnwritten(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
@@ -112,22 +109,48 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
   });
 }
 
+/** @throws OfflineError if the member could not start with this log and this store */
+function checkLog(
+  store: Pick<BackendView, 'entries'>,
+  raft: RaftState,
+  { paths, logIsElsewhere }: { readonly paths: DataPaths; readonly logIsElsewhere: boolean },
+): void {
+  const index = metaNumber(store.entries('meta'), 'consistent_index');
+  const { lastIndex } = raft.wal;
+  const withoutLog = `start a new cluster from the store alone: tsetcd util snapshot restore ${paths.backendDir} --skip-hash-check --data-dir NEW`;
+  if (logIsElsewhere && (index > lastIndex || !isLogOf(store, raft)))
+    throw new OfflineError(
+      `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with. ` +
+        `If that log is lost, and no other member is left, ${withoutLog}`,
+    );
+  if (index > lastIndex)
+    throw new OfflineError(
+      `nothing was done: the log in ${paths.walDir} ends at index ${lastIndex}, before what the store holds (${index}), so this member cannot start. ` +
+        `Rescue another member whose log reaches that far, or ${withoutLog}`,
+    );
+}
+
 /**
  * Whether a log can be that of the store's member. A store does not name its member, so the log of
- * another member of the cluster passes if it reaches as far.
+ * another member of the cluster passes.
  */
-function isLogOf(store: Pick<BackendView, 'entries'>, raft: RaftState, memberId: MemberId): boolean {
-  const index = consistentIndexOf(store.entries('meta'));
+function isLogOf(store: Pick<BackendView, 'entries'>, raft: RaftState): boolean {
+  const { NodeID: memberId } = Metadata.decode(raft.wal.metadata);
+  const meta = store.entries('meta');
+  const [index, term] = [metaNumber(meta, 'consistent_index'), metaNumber(meta, 'term')];
+  // etcd 3.4 and older stored no term.
+  if (term !== 0 && term !== (termAt(raft, index) ?? term)) return false;
   const members = membersIn(store);
   const isAdded = ({ Type, Index, Data }: Entry): boolean =>
     Index > index && Type === EntryType.EntryConfChange && ConfChangeCodec.decode(Data).nodeId === memberId;
   const isKnown = members.some((m) => m.id === memberId) || removedIn(store, []).has(memberId) || raft.wal.entries.some(isAdded);
-  return index <= raft.wal.lastIndex && (isKnown || members.length === 0);
+  return isKnown || members.length === 0;
 }
 
-function consistentIndexOf(meta: readonly (readonly [Uint8Array, Uint8Array])[]): number {
-  const index = meta.find(([key]) => utf8Text(key) === 'consistent_index')?.[1];
-  return index === undefined ? 0 : decodeMetaIndex(index);
+/** 0 when the store does not have it. */
+function metaNumber(meta: readonly (readonly [Uint8Array, Uint8Array])[], name: 'consistent_index' | 'term'): number {
+  const value = meta.find(([key]) => utf8Text(key) === name)?.[1];
+  return value === undefined ? 0 : decodeMetaIndex(value);
 }
 
 function removedIn(store: Pick<BackendView, 'entries'>, entries: readonly Entry[]): ReadonlySet<MemberId> {
@@ -255,7 +278,7 @@ async function membership(tool: Tool, dataDir: string, snapshotIndex: number): P
       (['members', 'members_removed', 'cluster', 'meta'] as const).map((name) => [name as string, store.entries(name)]),
     );
     const entries = (bucket: string): [Uint8Array, Uint8Array][] => buckets.get(bucket) ?? [];
-    const consistentIndex = consistentIndexOf(entries('meta'));
+    const consistentIndex = metaNumber(entries('meta'), 'consistent_index');
     if (consistentIndex < snapshotIndex)
       throw new OfflineError(
         `${dataDir} holds a snapshot that has not become its store yet: start the member for a moment, then stop it and try again`,

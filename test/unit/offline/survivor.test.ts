@@ -15,7 +15,7 @@ import type { Tool } from '../../../src/server/offline/tool.ts';
 import { markLostEntries, refuseLostEntries } from '../../../src/server/wal/lost-entries.ts';
 import { WAL } from '../../../src/server/wal/wal.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
-import { newDisk, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+import { newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
 
 const url = (name: string): string => `http://10.0.0.${name.slice(1)}:2380`;
 const initialCluster = ['m1', 'm2', 'm3'].map((name) => `${name}=${url(name)}`).join(',');
@@ -88,6 +88,20 @@ describe('a look at a directory', () => {
     const other = { initialCluster, initialClusterToken: 'other', initialAdvertisePeerUrls: url('m1') };
     await restoreSnapshot(tool, { ...restoreDefaults, ...other, name: 'm1', dataDir: '/other', walDir: '/other-wal' });
     await expect(readSurvivor(tool, dir, '/other-wal')).rejects.toThrow('the log in /other-wal does not belong to /m1');
+  });
+
+  it.each([
+    ['', { index: 6, term: 2 }, 'ends at index 5, before what the store holds (6)'],
+    ['/wal', { index: 6, term: 2 }, 'Give the --wal-dir that this member has run with'],
+    ['/wal', { index: 5, term: 3 }, 'Give the --wal-dir that this member has run with'],
+  ])('refuses a log with which the member would not start: %j, store at %j', async (walDir, position, text) => {
+    const dir = await member('m1', [1, 2], 3, walDir);
+    const backend = openAt(disk, `${dir}/member/snap/db`);
+    backend.setConsistentIndex(position.index, position.term);
+    await backend.close();
+    const seen = readSurvivor(tool, dir, walDir);
+    await expect(seen).rejects.toThrow(text);
+    await expect(seen).rejects.toThrow('tsetcd util snapshot restore /m1/member/snap/db --skip-hash-check');
   });
 
   it('names the data directory when a path inside it was given', async () => {
