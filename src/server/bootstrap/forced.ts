@@ -74,9 +74,13 @@ export async function refuseOutdated({ config: { dataDir, walDir }, copyInUse }:
   if (copy === undefined) return;
   throw new BootstrapError(
     `${dataDir} was forced to go on alone (cluster rescue), but this member has run with the copy ${copy} since: here it would serve older data, and end the other members. ` +
-      `Start it with --data-dir ${copy}${walDir === '' ? '' : ` --wal-dir ${copy}.wal`}. To go on with ${dataDir} all the same, move the copy away`,
+      `Start it with --data-dir ${copy}${walDir === '' ? '' : ` --wal-dir ${copy}.wal`}. ${outdatedCopyText(dataDir)}`,
   );
 }
+
+/** A restored member has the same ids and a shorter log, so a copy from before the restore seems to be newer. */
+export const outdatedCopyText = (dataDir: string): string =>
+  `But if ${dataDir} was restored from a backup after that copy was last used, the copy is the older one. Then, or to go on with ${dataDir} all the same, move the copy away`;
 
 /** @throws DiskError */
 export function forgetOthersRan(disk: Disk, memberDir: string): void {

@@ -13,7 +13,7 @@ import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { DiskError } from '../../base/disk.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
 import { type DataPaths, stripped } from '../bootstrap/data-dir.ts';
-import { forgetOthersRan } from '../bootstrap/forced.ts';
+import { forgetOthersRan, outdatedCopyText } from '../bootstrap/forced.ts';
 import { leftUnwritten } from '../bootstrap/left-unwritten.ts';
 import { soleMember } from '../bootstrap/sole-member.ts';
 import { noteSoleByChoice } from '../bootstrap/sole-note.ts';
@@ -76,7 +76,7 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
         throw new OfflineError(
           `nothing was done: ${paths.dataDir} was rescued before, and nothing was written there since, but the member has run with the copy ${used}. ` +
             `That has entries which ${paths.dataDir} lacks: give it instead${walDir === '' ? '' : `, with --wal-dir ${logCopyOf(used)}`}. ` +
-            `To go on with ${paths.dataDir} all the same, move the copy away`,
+            outdatedCopyText(paths.dataDir),
         );
       const raft = before?.raft ?? own;
       const { wal, snapshotIndex, snapshotTerm } = raft;

@@ -271,6 +271,7 @@ describe('one that goes on alone', () => {
     disk.removeTree('/m1.before-rescue');
     disk.rename('/used', '/m1.before-rescue');
     await expect(readSurvivor(tool, '/m1', '')).rejects.toThrow('the member has run with the copy /m1.before-rescue.');
+    await expect(readSurvivor(tool, '/m1', '')).rejects.toThrow('But if /m1 was restored from a backup');
     expect(await readSurvivor(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
     // Each has writes of its own now.
     await serve('/m1');
