@@ -35,7 +35,14 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
     observer: options.walObserver,
     ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
   };
-  return isInitialized(disk, paths) ? restart(options, walOptions, snapshotter) : freshStart(options, walOptions, snapshotter);
+  if (!isInitialized(disk, paths)) return freshStart(options, walOptions, snapshotter);
+  // No refusal: a member that was killed during its first start looks the same.
+  if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
+    log.warn(
+      'the data directory is empty, but --wal-dir contains a log: going on as the member that wrote it. To start as a new member, empty both directories',
+      { 'data-dir': paths.dataDir, 'wal-dir': paths.walDir },
+    );
+  return restart(options, walOptions, snapshotter);
 }
 
 async function freshStart(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<Bootstrapped> {

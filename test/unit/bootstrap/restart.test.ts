@@ -42,6 +42,7 @@ interface Former {
 class Directory {
   readonly disk = new FaultyDisk(clock);
   readonly installed: SnapshotMetadata[] = [];
+  readonly warnings: string[] = [];
   /** Whether all that the newest start wrote into the log was synced when it was done. */
   durable = true;
 
@@ -86,7 +87,7 @@ class Directory {
         serverVersion: '3.7.1',
         disk,
         clock,
-        log: silentLog,
+        log: { ...silentLog, warn: (message) => void this.warnings.push(message) },
         paths,
         backend,
         walObserver: { synced: () => undefined, wrote: () => undefined },
@@ -117,6 +118,12 @@ describe('a member that has served', () => {
     expect(rest).toMatchObject({ memberId: 0xan, clusterId: 0xcn, snapshotIndex: 0, repaired: false, remotes: [] });
     expect(raftInitial).toMatchObject({ hardState: { term: 3, vote: 0xan, commit: 4 }, confState: confStateOf(0xan), applied: 4 });
     expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5]);
+  });
+
+  it('warns when only the log in --wal-dir is left of it', async () => {
+    const [whole, emptied] = [await left(), await left({ store: () => undefined })];
+    for (const directory of [whole, emptied]) await directory.start(['--wal-dir', paths.walDir]);
+    expect([whole.warnings, emptied.warnings]).toEqual([[], [expect.stringContaining('empty both directories')]]);
   });
 
   it('keeps a commit index that is ahead of its store', async () => {
