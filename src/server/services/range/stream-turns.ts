@@ -56,7 +56,7 @@ export class StreamTurns {
 
   readonly #turn = (): void => {
     const clock = this.#clock;
-    // Of hundreds of streams, some are always starved. They must not take every turn from short lists.
+    // Starved streams must not take every turn from short lists: among hundreds, some always are.
     const starved = this.#hadStarved ? undefined : this.#mostStarved();
     this.#hadStarved = starved !== undefined;
     const rank = (s: Streaming): number => (s === starved ? -1 : s.rowsLeft);
