@@ -101,7 +101,7 @@ export function upload(options: UploadOptions, done: UploadDone): Upload {
       response.on('data', (d: string) => {
         movedMs = clock.mono();
         if (answersSlowly) text = (text + d).slice(-answerChars);
-        else if (text.length < answerChars) text += d;
+        else if (text.length < answerChars) text = (text + d).slice(0, answerChars);
       });
       response.on('error', (error) => finish(error, undefined));
       response.on('end', () => finish(undefined, { status, text }));
