@@ -212,8 +212,12 @@ describe('a piece of an answer without an end', () => {
     response.write('text');
     response.end();
     await until(() => client.said.endsWith('0\r\n\r\n'));
-    const chunks = ['one', 'sixteen bytes ..', long, 'three', 'four', 'text', ''];
-    expect(client.said.slice(from)).toBe(chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join(''));
+    const said = client.said.slice(from);
+    const chunks = said.split('\r\n').filter((_, line) => line % 2 === 1);
+    expect(said).toBe(chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join(''));
+    // Newer versions of Node join the pieces that they send later.
+    expect([chunks[0], chunks[1], chunks.slice(2).join('')]).toEqual(['one', 'sixteen bytes ..', `${long}threefourtext`]);
+    expect(chunks.indexOf('')).toBe(chunks.length - 1);
   });
 
   it.each([
