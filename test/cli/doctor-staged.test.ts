@@ -91,7 +91,6 @@ interface Trouble {
   readonly size: number;
   readonly stage: (c: ProcessCluster) => Promise<unknown>;
   readonly found: string;
-  readonly foundByEtcd?: string;
   /** How many members may fail then. */
   readonly spare?: number;
   /** What is left when the remedy of this finding was pasted. */
@@ -168,8 +167,6 @@ const troubles: readonly Trouble[] = [
     size: 3,
     stage: (c) => Promise.resolve(c.member(2).child?.kill('SIGSTOP')),
     found: 'quorum-at-risk silent',
-    // Its peers of etcd still call it connected.
-    foundByEtcd: 'silent',
   },
   {
     name: 'one of four down',
@@ -209,7 +206,7 @@ const troubles: readonly Trouble[] = [
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || (all && etcdIsHere));
 describe.each(kinds)('with %s finds', { timeout: 180_000 }, (kind) => {
   it.each(all ? troubles : troubles.slice(0, 4))('$name', async ({ size, stage, pasted, options, spare, ...trouble }) => {
-    const found = (kind === 'etcd' ? trouble.foundByEtcd : undefined) ?? trouble.found;
+    const { found } = trouble;
     const c = (cluster = await ProcessCluster.start({ ...many(kind, size), ...options }));
     await until('members to know each other', async () => (await look(c)).spare === Math.floor((size - 1) / 2));
     await stage(c);
