@@ -205,8 +205,7 @@ const troubles: readonly Trouble[] = [
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || (all && etcdIsHere));
 describe.each(kinds)('with %s finds', { timeout: 180_000 }, (kind) => {
-  it.each(all ? troubles : troubles.slice(0, 4))('$name', async ({ size, stage, pasted, options, spare, ...trouble }) => {
-    const { found } = trouble;
+  it.each(all ? troubles : troubles.slice(0, 4))('$name', async ({ size, stage, pasted, options, spare, found }) => {
     const c = (cluster = await ProcessCluster.start({ ...many(kind, size), ...options }));
     await until('members to know each other', async () => (await look(c)).spare === Math.floor((size - 1) / 2));
     await stage(c);
