@@ -9,7 +9,7 @@ export const faults = [
     name: 'rescue-any-failure-is-no-answer',
     about: 'rescue goes on while the cluster serves, when its members refuse the login or advertise addresses that lead nowhere',
     commands: 'rescue',
-    shows: /has ended: .*removed|acknowledged writes are lost|served, and has ended/,
+    shows: /a rescue goes on while the cluster serves/,
     changes: [
       ['src/commands/util/rescue.ts', "if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;", 'return;'],
       ['src/commands/util/rescue.ts', 'if (serving !== undefined)', "if (serving?.status !== undefined && serving.endpoint !== '')"],

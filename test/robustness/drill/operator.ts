@@ -23,6 +23,8 @@ async function rescued(scene: Scene, dirs: readonly Seat[], options: LineOptions
   const logs = new Map(dirs.map((s) => [s, logOf(s.dir)]));
   const { code, stdout } = await type(scene, words, options);
   if (code !== 0) return {};
+  await scene.stage.look();
+  if (scene.stage.health.spare >= 0) return { fault: 'a rescue goes on while the cluster serves' };
   const kept = dirs.find((s) => stdout.includes(`${s.dir} is ready`));
   if (kept === undefined) return { fault: 'a rescue has ended well and names no directory to go on with' };
   const copy = /as it was in (\S+)\. /.exec(stdout)?.[1] ?? '';
