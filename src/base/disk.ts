@@ -78,11 +78,18 @@ export interface DiskLock {
   release(): void;
 }
 
+interface FilePlace {
+  readonly file: DiskFile;
+  readonly position: number;
+  /** Nobody reads these bytes soon, so the system need not keep them in memory. Only a hint. */
+  readonly uncached?: boolean;
+}
+
 /** One operation of a job. Its buffers must not be changed until the job is done. */
 export type DiskOp =
-  | { readonly kind: 'write'; readonly file: DiskFile; readonly bytes: Uint8Array; readonly position: number }
+  | ({ readonly kind: 'write'; readonly bytes: Uint8Array } & FilePlace)
   /** Fills `into`, or fails with EIO. Not for urgent threads. */
-  | { readonly kind: 'read'; readonly file: DiskFile; readonly into: Uint8Array; readonly position: number }
+  | ({ readonly kind: 'read'; readonly into: Uint8Array } & FilePlace)
   | { readonly kind: 'sync'; readonly file: DiskFile }
   | { readonly kind: 'truncate'; readonly file: DiskFile; readonly bytes: number }
   | { readonly kind: 'allocate'; readonly file: DiskFile; readonly bytes: number }

@@ -11,6 +11,8 @@ type JobDone = (error: DiskError | undefined, syncMs: number) => void;
 /** The parts of a file that a thread uses. */
 export interface ThreadFile extends DiskFile {
   readonly fd: number;
+  /** A descriptor that reads or writes past the page cache, if the system has that. */
+  uncachedFd(): number | undefined;
   /** Keeps the descriptor open until `releaseFd` was called as many times. */
   retainFd(): void;
   releaseFd(): void;

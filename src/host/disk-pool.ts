@@ -6,6 +6,7 @@
 import * as fs from 'node:fs';
 import { DiskError, type DiskOp, type DiskThread } from '../base/disk.ts';
 import { DiskHandle, type Job, subject, type ThreadFile } from './disk-job.ts';
+import { UncachedIo } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
@@ -18,6 +19,7 @@ export class PooledDiskThread {
   readonly #skipSyncs: boolean;
   readonly #onEnd: () => void;
   readonly #jobs: Job[] = [];
+  readonly #uncached = new UncachedIo();
   #handles = 0;
 
   constructor(options: { readonly name: string; readonly skipSyncs: boolean; readonly onEnd: () => void }) {
@@ -65,10 +67,10 @@ export class PooledDiskThread {
   #perform(job: Job, op: DiskOp, done: Done): void {
     switch (op.kind) {
       case 'write':
-        writeAll((op.file as ThreadFile).fd, op.bytes, op.position, done);
+        this.#write(op, done);
         return;
       case 'read':
-        readAll((op.file as ThreadFile).fd, op.into, op.position, done);
+        this.#read(op, done);
         return;
       case 'sync':
         this.#timed(job, done, (timed) => fs.fdatasync((op.file as ThreadFile).fd, timed));
@@ -89,6 +91,18 @@ export class PooledDiskThread {
         this.#timed(job, done, (timed) => syncDir(op.path, timed));
         return;
     }
+  }
+
+  #write({ file, bytes, position, uncached }: Extract<DiskOp, { kind: 'write' }>, done: Done): void {
+    const to = file as ThreadFile;
+    if (uncached !== true) writeAll(to.fd, bytes, position, done);
+    else this.#uncached.write(to.uncachedFd(), bytes, position, (n) => writeAll(to.fd, bytes.subarray(n), position + n, done));
+  }
+
+  #read({ file, into, position, uncached }: Extract<DiskOp, { kind: 'read' }>, done: Done): void {
+    const from = file as ThreadFile;
+    if (uncached !== true) readAll(from.fd, into, position, done);
+    else this.#uncached.read(from.uncachedFd(), into, position, (n) => readAll(from.fd, into.subarray(n), position + n, done));
   }
 
   #timed(job: Job, done: Done, sync: (timed: Done) => void): void {

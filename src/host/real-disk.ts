@@ -7,6 +7,7 @@ import { quickSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
 import { tryLock } from './file-lock.ts';
 import type { FileOwner } from './file-owner.ts';
 import { makeDirectory } from './make-directory.ts';
+import { openUncached } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
@@ -48,7 +49,7 @@ export class RealDisk implements Disk {
     if (options.exclusive === true) flags |= fs.constants.O_EXCL;
     if (options.truncate === true) flags |= fs.constants.O_TRUNC;
     const fd = attempt('open', path, () => this.#open(path, flags, options.mode ?? 0o600));
-    return new RealFile(path, fd, this.#skipSyncs);
+    return new RealFile(path, fd, options.write, this.#skipSyncs);
   }
 
   list(path: string): string[] {
@@ -133,13 +134,17 @@ export class RealDisk implements Disk {
 class RealFile implements ThreadFile {
   readonly path: string;
   readonly fd: number;
+  readonly #isWritable: boolean;
   readonly #skipSyncs: boolean;
+  /** Null: the system refuses it. */
+  #uncachedFd: number | null | undefined;
   #users = 0;
   #closed = false;
 
-  constructor(path: string, fd: number, skipSyncs: boolean) {
+  constructor(path: string, fd: number, isWritable: boolean, skipSyncs: boolean) {
     this.path = path;
     this.fd = fd;
+    this.#isWritable = isWritable;
     this.#skipSyncs = skipSyncs;
   }
 
@@ -194,7 +199,12 @@ class RealFile implements ThreadFile {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (this.#users === 0) fs.closeSync(this.fd);
+    if (this.#users === 0) this.#closeFds();
+  }
+
+  uncachedFd(): number | undefined {
+    if (this.#uncachedFd === undefined) this.#uncachedFd = openUncached(this.fd, this.#isWritable) ?? null;
+    return this.#uncachedFd ?? undefined;
   }
 
   retainFd(): void {
@@ -206,7 +216,12 @@ class RealFile implements ThreadFile {
     this.#users--;
     // Do not close the file while a thread writes to it: its descriptor could be reused for another
     // file.
-    if (this.#users === 0 && this.#closed) fs.closeSync(this.fd);
+    if (this.#users === 0 && this.#closed) this.#closeFds();
+  }
+
+  #closeFds(): void {
+    if (typeof this.#uncachedFd === 'number') fs.closeSync(this.#uncachedFd);
+    fs.closeSync(this.fd);
   }
 
   #open(): number {

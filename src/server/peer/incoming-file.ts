@@ -18,6 +18,8 @@ export interface IncomingFileOptions {
   /** The threads for writes and for syncs, so that the next piece is written during a sync. */
   readonly write: Submit;
   readonly sync: Submit;
+  /** Whether to keep it out of the system's page cache. */
+  readonly uncached: boolean;
   /** Buffers of `pieceBytes` that can be used again. */
   readonly spare: Buffer[];
   /** Called with the number of bytes that have become durable, or once with an error. */
@@ -76,13 +78,13 @@ export class IncomingFile {
 
   /** Writes the current piece. */
   #flush(then: () => void): void {
-    const { file, write, spare } = this.#options;
+    const { file, write, spare, uncached } = this.#options;
     const piece = this.#piece;
     const bytes = this.#pieceUsed;
     this.#piece = undefined;
     this.#pieceUsed = 0;
     const ops: DiskOp[] =
-      piece === undefined ? [] : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes }];
+      piece === undefined ? [] : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes, uncached }];
     this.#run(write, ops, () => {
       if (piece !== undefined) spare.push(piece);
       this.#unsyncedBytes += bytes;

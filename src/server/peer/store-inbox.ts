@@ -115,11 +115,11 @@ export class StoreInbox {
   }
 
   /** Begins a file. @throws DiskError */
-  create(onSynced: IncomingFileOptions['onSynced']): IncomingFile {
+  create(uncached: boolean, onSynced: IncomingFileOptions['onSynced']): IncomingFile {
     if (this.#expiry === undefined) this.#expireIn(keptMs);
     const path = `${this.#path}/${++this.#files}.tmp`;
     const file = this.#options.disk.open(path, { write: true, create: true, exclusive: true });
-    return new IncomingFile({ file, write: this.#submit, sync: this.#submitSync, spare: this.#spare, onSynced });
+    return new IncomingFile({ file, write: this.#submit, sync: this.#submitSync, spare: this.#spare, uncached, onSynced });
   }
 
   /** Called when bytes have arrived, which may be few in a long time. */

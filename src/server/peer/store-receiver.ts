@@ -8,7 +8,7 @@ import { RecordCheck } from '../../store/revlog/record-check.ts';
 import type { HttpRequest } from '../../wire/http.ts';
 import { BodyParts } from './body-parts.ts';
 import type { IncomingFile } from './incoming-file.ts';
-import { jsonBytesMax, parseAnnouncement, parseFileHead } from './store-format.ts';
+import { jsonBytesMax, parseAnnouncement, parseFileHead, uncachedBytesMin } from './store-format.ts';
 import type { Delivery, StoreInbox } from './store-inbox.ts';
 
 /** Longest message before the files, in bytes. It only contains the membership. */
@@ -52,6 +52,7 @@ class StoreReceiver {
   #message: Message | undefined;
   #file: IncomingFile | undefined;
   #bytes = 0;
+  #isLarge = false;
   #unsyncedBytes = 0;
   /** Files that have arrived, but are not durable under their names. */
   #unfinishedFiles = 0;
@@ -104,6 +105,7 @@ class StoreReceiver {
       if (announcement === undefined) return this.#fail('decode', 'no announcement');
       const refusal = this.#inbox.prepare(announcement);
       if (refusal !== undefined) return this.#fail(refusal.kind, refusal.text);
+      this.#isLarge = announcement.bytes >= uncachedBytesMin;
       for (const name of announcement.kept) this.#names.add(name);
       this.#nextFile();
     });
@@ -120,7 +122,7 @@ class StoreReceiver {
       this.#names.add(name);
       // With an index, nothing else reads every row before the store is used.
       const records = isSegment ? new RecordCheck() : undefined;
-      const file = (this.#file = this.#inbox.create((error, synced) => {
+      const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge, (error, synced) => {
         this.#unsyncedBytes -= synced;
         this.#goOn(error);
       }));

@@ -8,7 +8,7 @@ import type { DiskFile, DiskThread } from '../../base/disk.ts';
 import type { Message } from '../../raft/types.ts';
 import type { StoreFile, StoreFiles } from '../../store/backend.ts';
 import { framedMessage } from './snapshot-sender.ts';
-import { framedJson, type HeldFiles, storePath, storeTaken, u32 } from './store-format.ts';
+import { framedJson, type HeldFiles, storePath, storeTaken, u32, uncachedBytesMin } from './store-format.ts';
 import { type Upload, upload, type UploadAnswer, type UploadBody, type UploadDone, type UploadOptions } from './upload.ts';
 
 /**
@@ -63,28 +63,29 @@ export async function writeStore(
   // Otherwise the index would grow until the end of the transfer, since its old pages are kept.
   for (const file of files.files) if (!wanted.includes(file)) file.release?.();
   await to.write(framedMessage(message));
-  await to.write(framedJson({ bytes: sent.reduce((sum, f) => sum + f.bytesAbout, 0), kept: kept.map((f) => f.name) }));
+  const bytes = sent.reduce((sum, f) => sum + f.bytesAbout, 0);
+  await to.write(framedJson({ bytes, kept: kept.map((f) => f.name) }));
   const reader = new PieceReader(thread);
   for (const file of sent) {
     if (to.isOver) return;
-    await writeFile(to, file, reader);
+    await writeFile(to, file, reader, bytes >= uncachedBytesMin && file.indexLayout === undefined);
     file.release?.();
   }
   await to.write(u32(0));
 }
 
-async function writeFile(to: UploadBody, from: StoreFile, reader: PieceReader): Promise<void> {
+async function writeFile(to: UploadBody, from: StoreFile, reader: PieceReader, uncached: boolean): Promise<void> {
   const { file, bytes } = from.open();
   try {
     await to.write(framedJson({ name: from.name, bytes }));
     let crc = 0;
-    let next = reader.read(file, 0, bytes);
+    let next = reader.read(file, 0, bytes, uncached);
     for (let at = 0; at < bytes;) {
       const piece = await next;
       if (to.isOver) return;
       at += piece.length;
       // Read on while this piece is sent.
-      if (at < bytes) next = reader.read(file, at, bytes);
+      if (at < bytes) next = reader.read(file, at, bytes, uncached);
       crc = crc32(piece, crc);
       await to.write(piece, () => reader.giveBack(piece));
     }
@@ -109,11 +110,11 @@ class PieceReader {
   }
 
   /** The piece at `position`, shorter at the end of the `bytes` of the file. */
-  read(file: DiskFile, position: number, bytes: number): Promise<Buffer> {
+  read(file: DiskFile, position: number, bytes: number, uncached: boolean): Promise<Buffer> {
     const length = Math.min(pieceBytes, bytes - position);
     const into = (this.#free.pop() ?? Buffer.allocUnsafeSlow(pieceBytes)).subarray(0, length);
     const read = new Promise<Buffer>((resolve, reject) => {
-      this.#thread.submit([{ kind: 'read', file, into, position }], (error) => {
+      this.#thread.submit([{ kind: 'read', file, into, position, uncached }], (error) => {
         if (error === undefined) resolve(into);
         else reject(error);
       });

@@ -1,0 +1,69 @@
+/**
+ * Reads and writes past the system's page cache (Linux's O_DIRECT). A copy of a large store would
+ * otherwise push out the pages that clients' reads need, and take twice the CPU time.
+ *
+ * This only saves work. Whatever fails here is done again the usual way, which reports real errors.
+ */
+import * as fs from 'node:fs';
+
+/** The system wants positions, lengths and addresses that are multiples of the disk's sector. */
+const blockBytes = 4096;
+/** Longest read or write. */
+const bytesMax = 1024 * 1024;
+const wasmPageBytes = 64 * 1024;
+
+/** The part of the global object that is used here, since TypeScript's standard types lack it. */
+interface Assembly {
+  readonly Memory: new (size: { initial: number; maximum: number }) => { readonly buffer: ArrayBuffer };
+}
+
+/** A second descriptor of an open file. Undefined where the system or the file system has no such mode. */
+export function openUncached(fd: number, write: boolean): number | undefined {
+  if (process.platform !== 'linux') return undefined;
+  try {
+    // The file may have been renamed or removed.
+    return fs.openSync(`/proc/self/fd/${fd}`, (write ? fs.constants.O_RDWR : fs.constants.O_RDONLY) | fs.constants.O_DIRECT);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Does one operation at a time. Each calls `done` with the number of leading bytes that it has moved. */
+export class UncachedIo {
+  /** Null: not available on this system. */
+  #memory: Uint8Array | null | undefined;
+
+  read(fd: number | undefined, into: Uint8Array, position: number, done: (bytes: number) => void): void {
+    const blocks = this.#blocksFor(into, position);
+    if (fd === undefined || blocks === undefined) return done(0);
+    fs.read(fd, blocks, 0, blocks.length, position, (error, bytes) => {
+      if (error === null) into.set(blocks.subarray(0, bytes));
+      done(error === null ? bytes : 0);
+    });
+  }
+
+  write(fd: number | undefined, bytes: Uint8Array, position: number, done: (bytes: number) => void): void {
+    const blocks = this.#blocksFor(bytes, position);
+    if (fd === undefined || blocks === undefined) return done(0);
+    blocks.set(bytes.subarray(0, blocks.length));
+    fs.write(fd, blocks, 0, blocks.length, position, (error, written) => done(error === null ? written : 0));
+  }
+
+  /** Memory for the whole blocks at the beginning of these bytes. */
+  #blocksFor({ length }: Uint8Array, position: number): Uint8Array | undefined {
+    if (length < blockBytes || position % blockBytes !== 0) return undefined;
+    if (this.#memory === undefined) this.#memory = alignedMemory();
+    return this.#memory?.subarray(0, Math.min(bytesMax, length - (length % blockBytes)));
+  }
+}
+
+/** Only the memory of WebAssembly is known to begin at a page. */
+function alignedMemory(): Uint8Array | null {
+  const assembly = (globalThis as { readonly WebAssembly?: Assembly }).WebAssembly;
+  const pages = bytesMax / wasmPageBytes;
+  try {
+    return assembly === undefined ? null : new Uint8Array(new assembly.Memory({ initial: pages, maximum: pages }).buffer);
+  } catch {
+    return null;
+  }
+}

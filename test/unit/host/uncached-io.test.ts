@@ -1,0 +1,85 @@
+// Reads and writes with the hint `uncached`, through the real disk.
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, expect, it, vi } from 'vitest';
+import type { DiskError, DiskOp } from '../../../src/base/disk.ts';
+import { RealDisk } from '../../../src/host/real-disk.ts';
+
+const dir = mkdtempSync(join(tmpdir(), 'uncached-'));
+const disk = new RealDisk();
+const mebibyte = 1024 * 1024;
+const isLinux = process.platform === 'linux';
+/** ext4 and XFS: others may have no device, or ignore the request. */
+const hasDevice = isLinux && [0xef53, 0x58465342].includes(statfsSync(dir).type);
+const uncached = true;
+
+afterEach(() => void vi.unstubAllGlobals());
+afterAll(() => rmSync(dir, { recursive: true }));
+
+function run(...ops: DiskOp[]): Promise<DiskError | undefined> {
+  const thread = disk.thread('uncached');
+  return new Promise((resolve) => {
+    thread.submit(ops, resolve);
+    thread.close();
+  });
+}
+
+async function writesAndReads(length: number, position: number): Promise<void> {
+  const path = join(dir, 'file');
+  const before = randomBytes(position + 100);
+  writeFileSync(path, before);
+  const file = disk.open(path, { write: true });
+  const bytes = randomBytes(length);
+  const into = Buffer.alloc(length);
+  const error = await run({ kind: 'write', file, bytes, position, uncached }, { kind: 'read', file, into, position, uncached });
+  file.close();
+  expect(error).toBeUndefined();
+  expect(into.equals(bytes)).toBe(true);
+  expect(readFileSync(path).equals(Buffer.concat([before.subarray(0, position), bytes, before.subarray(position + length)]))).toBe(true);
+}
+
+it.each([0, 1, 4095, 4096, 4097, mebibyte, 2 * mebibyte + 5])('writes and reads %d bytes at any position', async (length) => {
+  for (const position of [0, 7, 4096, mebibyte]) await writesAndReads(length, position);
+});
+
+it('does so without WebAssembly', async () => {
+  vi.stubGlobal('WebAssembly', undefined);
+  await writesAndReads(mebibyte, 0);
+});
+
+it('fails like any read behind the end of a file', async () => {
+  const path = join(dir, 'short');
+  writeFileSync(path, randomBytes(5000));
+  const file = disk.open(path, { write: false });
+  expect(await run({ kind: 'read', file, into: Buffer.alloc(8192), position: 0, uncached })).toMatchObject({ code: 'EIO' });
+  expect(await run({ kind: 'write', file, bytes: Buffer.alloc(8192), position: 0, uncached })).toMatchObject({ code: 'EBADF' });
+  file.close();
+});
+
+it.runIf(hasDevice)('reads from the device, also when another file has the name by now, and leaves nothing open', async () => {
+  const fromDevice = (): number => Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
+  const target = (fd: string): string => {
+    try {
+      return readlinkSync(`/proc/self/fd/${fd}`);
+    } catch {
+      return '';
+    }
+  };
+  const opened = (): string[] => readdirSync('/proc/self/fd').filter((fd) => target(fd).startsWith(dir));
+  const path = join(dir, 'replaced');
+  const bytes = randomBytes(mebibyte);
+  writeFileSync(path, bytes);
+  const file = disk.open(path, { write: false });
+  unlinkSync(path);
+  writeFileSync(path, randomBytes(mebibyte));
+  const before = fromDevice();
+  const into = Buffer.alloc(mebibyte);
+  const read = run({ kind: 'read', file, into, position: 0, uncached });
+  file.close();
+  expect(await read).toBeUndefined();
+  expect(into.equals(bytes)).toBe(true);
+  expect(fromDevice() - before).toBeGreaterThanOrEqual(mebibyte);
+  expect(opened()).toEqual([]);
+});
