@@ -151,6 +151,18 @@ export interface ScanOptions {
   readonly onCorrupt?: (error: CorruptError) => void;
 }
 
+export type TakeRevision = (main: number, sub: number) => void;
+
+/** Lists revisions of rows, in no order, without reading the rows. */
+export interface OldRows {
+  /**
+   * Passes the next ones to `take`: about a millisecond of work. `failed`: the list is of no use, because the
+   * index cannot be read, was held for too long, or has a row that the compaction should have removed.
+   */
+  next(take: TakeRevision): Promise<'more' | 'end' | 'failed'>;
+  release(): void;
+}
+
 /** Receives a value in `bytes[from, to)`, which is valid only during the call. */
 export type ShowValue = (bytes: Uint8Array, from: number, to: number) => void;
 
@@ -228,6 +240,11 @@ export interface Backend {
    * newest version, unless that is a tombstone.
    */
   kill(key: Uint8Array, revision: Revision): void;
+  /**
+   * The rows below the revision of a finished compaction, as of the turn in which this resolves or a
+   * little earlier. Undefined if they cannot be listed this way now.
+   */
+  oldRows?(below: number): Promise<OldRows | undefined>;
 
   // Small buckets.
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined;

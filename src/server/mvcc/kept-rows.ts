@@ -1,19 +1,25 @@
 /**
  * Lists the rows that the last compaction left of an earlier state of the store: below the
  * compacted revision, only the version of each key that is visible there. Reads the index, not the
- * rows.
+ * rows: its file when the compaction has finished, since nothing else is left then, and otherwise key by
+ * key, which takes several times as long.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { writeVarint } from '../../base/varint.ts';
-import type { Backend } from '../../store/backend.ts';
+import type { Backend, OldRows } from '../../store/backend.ts';
+import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { lendList, returnList, type VersionList, versionsAtOnce } from '../../store/version-list.ts';
+import { finishedCompactKey } from './compaction.ts';
 import { sliceMs } from './slices.ts';
 
 /** Bytes after which a list is passed on. */
 const listBytes = 64 * 1024;
-/** Room for the versions that the index returns at once. */
+/** Room for one version. */
 const versionBytesMax = 16;
+
+/** Stores whose index has failed to give the list from its file. */
+const walkedStores = new WeakSet<Backend>();
 
 export interface CompactedStore {
   readonly backend: Backend;
@@ -21,7 +27,7 @@ export interface CompactedStore {
   readonly compactRev: number;
 }
 
-/** There was a compaction meanwhile, or the store was replaced: begin again. */
+/** There was a compaction meanwhile, the store was replaced, or its index has to be walked: begin again. */
 export class KeptRowsChanged extends Error {
   readonly code = 'kept-rows-changed';
 
@@ -39,6 +45,41 @@ export async function* keptRows(store: CompactedStore, last: number, clock: Cloc
   const { backend, compactRev } = store;
   const below = Math.min(compactRev, last + 1);
   if (below <= 1) return;
+  const finished = parseRevisionKey(backend.get('meta', finishedCompactKey) ?? emptyBytes)?.main;
+  const rows = finished === compactRev && !walkedStores.has(backend) ? await backend.oldRows?.(compactRev) : undefined;
+  try {
+    if (store.compactRev !== compactRev || store.backend !== backend) throw new KeptRowsChanged();
+    yield* rows === undefined ? walked(store, below, clock) : listed(backend, rows, below);
+  } finally {
+    rows?.release();
+  }
+}
+
+/** Later compactions do not change this list. */
+async function* listed(backend: Backend, rows: OldRows, below: number): AsyncGenerator<Uint8Array, void> {
+  const full: Uint8Array[] = [];
+  let bytes = Buffer.allocUnsafe(listBytes);
+  let used = 0;
+  const take = (main: number, sub: number): void => {
+    if (main >= below) return;
+    used = writeVarint(bytes, writeVarint(bytes, used, main), sub);
+    if (used + versionBytesMax <= listBytes) return;
+    full.push(bytes.subarray(0, used));
+    bytes = Buffer.allocUnsafe(listBytes);
+    used = 0;
+  };
+  for (let step = await rows.next(take); step !== 'end'; step = await rows.next(take)) {
+    if (step === 'failed') {
+      walkedStores.add(backend);
+      throw new KeptRowsChanged();
+    }
+    yield* full.splice(0);
+  }
+  if (used > 0) yield bytes.subarray(0, used);
+}
+
+async function* walked(store: CompactedStore, below: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
+  const { backend, compactRev } = store;
   const cursor = backend.cursor({ key: emptyBytes, end: emptyBytes }, compactRev);
   const list = lendList();
   try {

@@ -2,7 +2,6 @@
  * The last durable checkpoint of the index, as files that another member can use: the descriptor
  * and the pages. Together with the segments of a later commit, they are what a crash would leave.
  */
-import { crc32 } from 'node:zlib';
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -10,47 +9,24 @@ import type { StoreFile } from '../backend.ts';
 import { pageBytes } from '../index/page-format.ts';
 import type { PageStore } from '../index/page-store.ts';
 import { tryUnlink } from '../files.ts';
-import { checkpointName, decodeCheckpoint, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
+import { checkpointName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
 import { parseSegmentName } from './format.ts';
+import { blockPages, holdCheckpoint, isSoundBlock, pagesBySlot, usedSlots } from './held-checkpoint.ts';
 
 /**
  * Holds the checkpoint until both files are released. Returns none if there is no checkpoint that
  * can be used: the other member then builds its index from the segments.
  */
 export function indexFiles(disk: Disk, dir: string, pages: PageStore): readonly StoreFile[] {
-  if (!pages.isCheckpointed) return [];
-  const opened: DiskFile[] = [];
-  const open = (name: string): DiskFile => {
-    const file = disk.open(`${dir}/${name}`, { write: false });
-    opened.push(file);
-    return file;
-  };
-  try {
-    const descriptor = open(checkpointName);
-    const content = Buffer.allocUnsafeSlow(descriptor.size());
-    const { loaded } = decodeCheckpoint(content.subarray(0, descriptor.read(content, 0)));
-    if (loaded !== undefined) {
-      const { state, table } = loaded;
-      let slotCount = 0;
-      for (const slot of table.slots) if (slot > slotCount) slotCount = slot;
-      const copied = open(state.pagesName);
-      pages.pin();
-      const { layout } = table;
-      return [
-        new IndexFile({ name: checkpointName, file: descriptor, bytes: content.length, layout }),
-        new IndexFile({ name: state.pagesName, file: copied, bytes: slotCount * pageBytes, layout, unpin: () => pages.unpin() }),
-      ];
-    }
-  } catch (error) {
-    // The index is only missing in the copy.
-    if (!(error instanceof DiskError)) throw error;
-  }
-  for (const file of opened) file.close();
-  return [];
+  const held = holdCheckpoint(disk, dir, pages);
+  if (held === undefined) return [];
+  const { state, table, descriptor, descriptorBytes, pagesFile } = held;
+  const { layout } = table;
+  return [
+    new IndexFile({ name: checkpointName, file: descriptor, bytes: descriptorBytes, layout }),
+    new IndexFile({ name: state.pagesName, file: pagesFile, bytes: usedSlots(table) * pageBytes, layout, unpin: () => pages.unpin() }),
+  ];
 }
-
-/** Number of pages that are read at a time: 1 MiB. */
-const blockPages = 256;
 
 /**
  * Removes a received index if a page of it is damaged. Otherwise the member would find that out
@@ -94,12 +70,7 @@ export async function isNearlyIndexed(disk: Disk, dir: string, clock: Pick<Clock
 
 /** Reads all pages of an index, one block a step. Returns whether all are sound. */
 function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint): Generator<void, boolean> {
-  const { slots, crcs } = table;
-  /** For each slot, its page; 0 if it is free. */
-  const pageIn = new Uint32Array(slots.reduce((most, slot) => Math.max(most, slot), 0));
-  slots.forEach((slot, page) => {
-    if (slot > 0) pageIn[slot - 1] = page;
-  });
+  const pageIn = pagesBySlot(table);
   const block = Buffer.allocUnsafeSlow(Math.min(blockPages, pageIn.length) * pageBytes);
   let file: DiskFile | undefined;
   try {
@@ -107,11 +78,7 @@ function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint
     for (let from = 0; from < pageIn.length; from += blockPages) {
       const pages = pageIn.subarray(from, from + blockPages);
       const bytes = file.read(block.subarray(0, pages.length * pageBytes), from * pageBytes);
-      const isSound = pages.every((page, i) => {
-        const end = (i + 1) * pageBytes;
-        return page === 0 || (end <= bytes && crc32(block.subarray(i * pageBytes, end)) === crcs[page]);
-      });
-      if (!isSound) return false;
+      if (!isSoundBlock(block.subarray(0, bytes), pages, table)) return false;
       yield;
     }
     return true;

@@ -22,6 +22,7 @@ import type {
   CursorOptions,
   KeyRange,
   NewestVersion,
+  OldRows,
   Revision,
   RowScan,
   ScanOptions,
@@ -50,6 +51,7 @@ import { IndexLoad } from './index-load.ts';
 import { LogScan, type LogSnapshot } from './log-scan.ts';
 import type { LogStore } from './log-store.ts';
 import { LostRows } from './lost-rows.ts';
+import { openOldRows } from './old-rows.ts';
 import { committedFiles } from './store-files.ts';
 import type { SegmentHelper } from './segment-rows.ts';
 import { StoreParts } from './store-parts.ts';
@@ -304,6 +306,10 @@ export class LogBackend implements Backend {
       this.#state.size.removeRow(elementBytes(v.size));
       this.#parts.dead.mark(v);
     }
+  }
+
+  oldRows(below: number): Promise<OldRows | undefined> {
+    return openOldRows(this.#parts, below);
   }
 
   /**
