@@ -80,7 +80,7 @@ async function* listed(backend: Backend, rows: OldRows, below: number): AsyncGen
 
 async function* walked(store: CompactedStore, below: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
   const { backend, compactRev } = store;
-  const cursor = backend.cursor({ key: emptyBytes, end: emptyBytes }, compactRev);
+  const cursor = backend.cursor({ key: emptyBytes, end: emptyBytes }, compactRev, { pauses: true });
   const list = lendList();
   try {
     for (let isMore = true; isMore;) {
@@ -90,7 +90,7 @@ async function* walked(store: CompactedStore, below: number, clock: Clock): Asyn
       while (isMore && used + versionsAtOnce * versionBytesMax <= listBytes && clock.mono() < until) {
         list.count = 0;
         cursor.fill(list, versionsAtOnce);
-        isMore = list.count === versionsAtOnce;
+        isMore = list.count === versionsAtOnce || cursor.isPaused === true;
         used = write(list, below, bytes, used);
       }
       if (used > 0) yield bytes.subarray(0, used);

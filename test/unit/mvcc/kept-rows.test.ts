@@ -22,6 +22,8 @@ class World {
   readonly #history = new Map<string, { main: number; sub: number; isPut: boolean }[]>();
   /** How often the index was walked key by key. */
   walks = 0;
+  /** In how many steps, between which other work may run. */
+  walkSteps = 0;
 
   constructor(indexRunBytes?: number) {
     this.disk.mkdir('/data/snap', 0o700);
@@ -29,8 +31,15 @@ class World {
     this.#kv = new Store({ backend: this.backend, clock: this.clock, log: silentLog, hashedKeysMax: 0 });
     const cursor = this.backend.cursor.bind(this.backend);
     this.backend.cursor = (range, rev, options) => {
-      if (range.key.length === 0) this.walks++;
-      return cursor(range, rev, options);
+      const opened = cursor(range, rev, options);
+      if (range.key.length > 0) return opened;
+      this.walks++;
+      const fill = opened.fill.bind(opened);
+      opened.fill = (list, max) => {
+        this.walkSteps++;
+        fill(list, max);
+      };
+      return opened;
     };
   }
 
@@ -108,6 +117,16 @@ describe.each([
       for (const last of [w.rev, 1 + below(w.rev)]) expect(await w.kept(last)).toEqual(w.expected(last));
     }
     expect([w.expected(w.rev).length > 100, w.walks]).toEqual([true, 0]);
+  });
+
+  it('a walk passes over many deleted keys in steps', async () => {
+    const w = new World(runBytes);
+    w.fill(10_200);
+    w.write(Array.from({ length: 10_000 }, (_, i) => ({ key: keyOf(100 + i, false), isPut: false })));
+    w.write([{ key: keyOf(0, false), isPut: true }]);
+    void w.beginCompaction(w.rev);
+    expect([await w.kept(w.rev), w.walks]).toEqual([w.expected(w.rev), 1]);
+    expect(w.walkSteps).toBeGreaterThan(8);
   });
 
   it.each(['put', 'tombstone'])('a %s that a compaction has overlooked is not listed: the next attempt walks the index', async (kind) => {
