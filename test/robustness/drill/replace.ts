@@ -16,13 +16,13 @@ const planOf = (old: Seat, next: Seat, { name = next.name, url = next.peerUrl } 
   words: ['cluster', 'replace', old.name, `--name=${name}`, `--peer-urls=${url}`, '--for=30s', '--yes'],
 });
 
-/** Follows a line to its end, and starts the new member when the line says how. Returns how few took part meanwhile. */
+/** Follows a line to its end, and starts the new member when the line says how. Returns how few voters ran meanwhile. */
 async function followed({ stage, note }: Scene, line: Typed, { next }: Plan): Promise<number> {
-  let leastFit = stage.health.fit.length;
+  let fewest = stage.health.running.length;
   let ended = false;
   void line.done.finally(() => (ended = true));
   while (!ended) {
-    leastFit = Math.min(leastFit, stage.health.fit.length);
+    fewest = Math.min(fewest, stage.health.running.length);
     const initial = /--initial-cluster (\S+)/.exec(line.stdout)?.[1];
     if (initial !== undefined && next.server === undefined && next.fatal === undefined) {
       note(`${next.name} is started with what the command says`);
@@ -35,17 +35,17 @@ async function followed({ stage, note }: Scene, line: Typed, { next }: Plan): Pr
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  return leastFit;
+  return fewest;
 }
 
-async function typed(scene: Scene, plan: Plan, options: LineOptions = {}): Promise<{ code: number | null; leastFit: number }> {
+async function typed(scene: Scene, plan: Plan, options: LineOptions = {}): Promise<{ code: number | null; fewest: number }> {
   scene.note(`${plan.words.join(' ')}, asked: ${names(options.at ?? scene.stage.up)}`);
   const line = startLine(plan.words, { env: environment(scene, options) });
-  const leastFit = await followed(scene, line, plan);
+  const fewest = await followed(scene, line, plan);
   const { code, stdout, stderr } = await line.done;
   scene.note(`  exit ${code}: ${`${stdout.trimEnd()}\n${stderr.trimEnd()}`.trim().replaceAll('\n', '\n    ')}`);
   await scene.stage.settled();
-  return { code, leastFit };
+  return { code, fewest };
 }
 
 type Kind = 'none' | 'url' | 'name' | 'interrupted' | 'disk' | 'told of the old one only';
@@ -78,10 +78,10 @@ export const replaceMember: Deed = async (scene) => {
   // Asked alone, it is the only one that can be reached where the others advertise nowhere.
   const isOnlyDoor = kind === 'none' && stage.options.hidden && before.fit.includes(other);
   const asked = alone ? [old] : isOnlyDoor ? [other] : undefined;
-  const { code, leastFit } = await typed(scene, planOf(old, next, mistake), asked === undefined ? {} : { at: asked });
+  const { code, fewest } = await typed(scene, planOf(old, next, mistake), asked === undefined ? {} : { at: asked });
   if (code === 0 && (kind === 'url' || kind === 'name'))
     return { mayEnd: [old], fault: `replace takes the ${kind} of another member, and ends well` };
-  if (wasFit && leastFit < before.fit.length)
+  if (wasFit && fewest < before.running.length)
     return { mayEnd: [old], fault: `replace took out ${old.name}, which served, before its successor was there` };
   if (alone && code !== 0) return { mayEnd: [old], fault: 'replace does not end well when it is told of the old member only' };
   return { mayEnd: code === 0 ? [old] : [], mayCost: false };

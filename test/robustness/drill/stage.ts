@@ -341,15 +341,14 @@ export class Stage {
     return this.leader?.server?.member.cluster.members().some((m) => m.id === seat.id) === true;
   }
 
-  /** Who takes part: voters that run, are reached by the others and follow the leader. */
-  get health(): { readonly voters: number; readonly fit: readonly Seat[]; readonly spare: number } {
+  /** `running`: voters that run and are reached by the others. `fit`: those of them that follow the leader, which few do while it hands over. */
+  get health(): { readonly voters: number; readonly running: readonly Seat[]; readonly fit: readonly Seat[]; readonly spare: number } {
     const { leader } = this;
     const members = (leader ?? this.up[0])?.server?.member.cluster.members() ?? [];
     const voters = members.filter((m) => !m.isLearner);
-    const fit = this.up.filter(
-      (s) => !s.cut && voters.some((v) => v.id === s.id) && (leader === undefined || s.server?.member.leader === leader.id),
-    );
-    return { voters: voters.length, fit, spare: fit.length - (Math.floor(voters.length / 2) + 1) };
+    const running = this.up.filter((s) => !s.cut && voters.some((v) => v.id === s.id));
+    const fit = running.filter((s) => leader === undefined || s.server?.member.leader === leader.id);
+    return { voters: voters.length, running, fit, spare: fit.length - (Math.floor(voters.length / 2) + 1) };
   }
 
   /** Asks those that do not live in this process. */
