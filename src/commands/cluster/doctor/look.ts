@@ -114,6 +114,9 @@ export async function look(options: LookOptions): Promise<Facts> {
       firstAuth ?? (isAgain ? askAuth() : undefined),
     ]);
     const isStalled = isUnanswered;
+    const isLeaderless = visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
+    if (alarms === undefined && isLeaderless && !unseen.some((what) => what.startsWith('alarms: ')))
+      unseen.push('alarms: members without a leader do not hear of new ones');
     // Before 3.5, there was no request for the authentication status. If a caller without a name
     // may list the users, authentication is off.
     const untold = auth === undefined && members !== undefined && isNameless(looking.client);
