@@ -156,10 +156,11 @@ export type TakeRevision = (main: number, sub: number) => void;
 /** Lists revisions of rows, in no order, without reading the rows. */
 export interface OldRows {
   /**
-   * Passes the next ones to `take`: about a millisecond of work. `failed`: the list is of no use, because the
-   * index cannot be read, was held for too long, or has a row that the compaction should have removed.
+   * Passes the next ones to `take`: about a millisecond of work. The list is of no use after
+   * `expired`: it was held for too long; or `failed`: the index cannot be read, or has a row that the
+   * compaction should have removed.
    */
-  next(take: TakeRevision): Promise<'more' | 'end' | 'failed'>;
+  next(take: TakeRevision): Promise<'more' | 'end' | 'expired' | 'failed'>;
   release(): void;
 }
 

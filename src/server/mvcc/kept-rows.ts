@@ -69,10 +69,8 @@ async function* listed(backend: Backend, rows: OldRows, below: number): AsyncGen
     used = 0;
   };
   for (let step = await rows.next(take); step !== 'end'; step = await rows.next(take)) {
-    if (step === 'failed') {
-      walkedStores.add(backend);
-      throw new KeptRowsChanged();
-    }
+    if (step === 'failed') walkedStores.add(backend);
+    if (step !== 'more') throw new KeptRowsChanged();
     yield* full.splice(0);
   }
   if (used > 0) yield bytes.subarray(0, used);

@@ -48,12 +48,13 @@ class IndexedRows extends Cell implements OldRows {
     this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   }
 
-  async next(take: TakeRevision): Promise<'more' | 'end' | 'failed'> {
+  async next(take: TakeRevision): ReturnType<OldRows['next']> {
     while (this.#pageIn[this.#slot] === 0) this.#slot++;
     const pages = this.#pageIn.subarray(this.#slot, this.#slot + blockPages);
     if (pages.length === 0) return 'end';
     const block = this.bytes.subarray(0, pages.length * pageBytes);
-    if (this.#released || !(await this.#read(block)) || !isSoundBlock(block, pages, this.#held.table)) return 'failed';
+    if (this.#released) return 'expired';
+    if (!(await this.#read(block)) || !isSoundBlock(block, pages, this.#held.table)) return 'failed';
     this.#slot += pages.length;
     const isLeaf = (i: number): boolean => pages[i] !== 0 && block[i * pageBytes + typeAt] === pageType.leaf;
     for (let i = 0; i < pages.length; i++) if (isLeaf(i) && !this.#list(i * pageBytes, take)) return 'failed';

@@ -87,11 +87,17 @@ class World {
   async kept(last: number, meanwhile?: () => unknown): Promise<string[]> {
     const lists = keptRows(this, last, this.clock);
     const rows: string[] = [];
-    for (let step = await settle(this.clock, lists.next()); step.done !== true; step = await settle(this.clock, lists.next())) {
+    for (let step = await this.#soon(lists.next()); step.done !== true; step = await this.#soon(lists.next())) {
       if (rows.length === 0) await meanwhile?.();
       for (const reader = new Reader(step.value); reader.pos < step.value.length;) rows.push(`${reader.uint64()}.${reader.uint64()}`);
     }
     return rows.sort();
+  }
+
+  /** Like `settle`, without leaping to the end of the time for which a list is held. */
+  async #soon<T>(promise: Promise<T>): Promise<T> {
+    const tick = this.clock.every(10, () => undefined);
+    return settle(this.clock, promise).finally(() => tick.cancel());
   }
 
   #endEntry(): void {
@@ -195,6 +201,7 @@ describe('a list of many parts', () => {
     await expect(w.kept(w.rev, () => settle(w.clock, new Promise<void>((r) => w.clock.after(heldMsMax, r))))).rejects.toThrow(
       KeptRowsChanged,
     );
+    expect([(await w.kept(w.rev)).length, w.walks]).toEqual([keys - 100, 0]);
     const other = await large();
     const fail = (): void => void (other.disk.fault = (op) => (op === 'read' ? 'EIO' : undefined));
     await expect(other.kept(other.rev, fail)).rejects.toThrow(KeptRowsChanged);
