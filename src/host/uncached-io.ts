@@ -10,12 +10,9 @@ import * as fs from 'node:fs';
 const blockBytes = 4096;
 /** Longest read or write. */
 const bytesMax = 1024 * 1024;
-const wasmPageBytes = 64 * 1024;
 
-/** The part of the global object that is used here, since TypeScript's standard types lack it. */
-interface Assembly {
-  readonly Memory: new (size: { initial: number; maximum: number }) => { readonly buffer: ArrayBuffer };
-}
+/** The constructor with its second argument, which the types of ES2023 lack. */
+type ResizableBuffer = new (bytes: number, options: { readonly maxByteLength: number }) => ArrayBuffer;
 
 /** A second descriptor of an open file. Undefined where the system or the file system has no such mode. */
 export function openUncached(fd: number, write: boolean): number | undefined {
@@ -30,7 +27,7 @@ export function openUncached(fd: number, write: boolean): number | undefined {
 
 /** Does one operation at a time. Each calls `done` with the number of leading bytes that it has moved. */
 export class UncachedIo {
-  /** Null: not available on this system. */
+  /** Null: the system had none to give. */
   #memory: Uint8Array | null | undefined;
 
   read(fd: number | undefined, into: Uint8Array, position: number, done: (bytes: number) => void): void {
@@ -57,12 +54,13 @@ export class UncachedIo {
   }
 }
 
-/** Only the memory of WebAssembly is known to begin at a page. */
+/**
+ * A resizable buffer gets whole pages from the system, so it begins at one. The memory of WebAssembly
+ * does too, but V8 reserves 10 GB of addresses for it, which the member would lack under `ulimit -v`.
+ */
 function alignedMemory(): Uint8Array | null {
-  const assembly = (globalThis as { readonly WebAssembly?: Assembly }).WebAssembly;
-  const pages = bytesMax / wasmPageBytes;
   try {
-    return assembly === undefined ? null : new Uint8Array(new assembly.Memory({ initial: pages, maximum: pages }).buffer);
+    return new Uint8Array(new (ArrayBuffer as ResizableBuffer)(bytesMax, { maxByteLength: bytesMax }), 0, bytesMax);
   } catch {
     return null;
   }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, expect, it, vi } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import type { DiskError, DiskOp } from '../../../src/base/disk.ts';
 import { RealDisk } from '../../../src/host/real-disk.ts';
 
@@ -15,7 +15,6 @@ const isLinux = process.platform === 'linux';
 const hasDevice = isLinux && [0xef53, 0x58465342].includes(statfsSync(dir).type);
 const uncached = true;
 
-afterEach(() => void vi.unstubAllGlobals());
 afterAll(() => rmSync(dir, { recursive: true }));
 
 function run(...ops: DiskOp[]): Promise<DiskError | undefined> {
@@ -44,9 +43,11 @@ it.each([0, 1, 4095, 4096, 4097, mebibyte, 2 * mebibyte + 5])('writes and reads 
   for (const position of [0, 7, 4096, mebibyte]) await writesAndReads(length, position);
 });
 
-it('does so without WebAssembly', async () => {
-  vi.stubGlobal('WebAssembly', undefined);
+it.runIf(isLinux)('reserves few addresses, since `ulimit -v` counts them', async () => {
+  const reserved = (): number => Number(/^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) * 1024;
+  const before = reserved();
   await writesAndReads(mebibyte, 0);
+  expect(reserved() - before).toBeLessThan(2048 * mebibyte);
 });
 
 it('fails like any read behind the end of a file', async () => {
