@@ -159,7 +159,7 @@ class StoreReceiver {
   /** A sync or a file has ended. */
   #goOn(error: DiskError | undefined): void {
     if (this.#over) return;
-    if (error !== undefined) return this.#fail('save', error.message);
+    if (error !== undefined) return this.#failOnDisk(error);
     if (this.#isWhole && this.#unfinishedFiles === 0) this.#complete();
     else this.#pace();
   }
@@ -195,8 +195,13 @@ class StoreReceiver {
       work();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#fail('save', error.message);
+      this.#failOnDisk(error);
     }
+  }
+
+  /** After `save` the leader sends rows at once. They need more room, and would fill the disk again. */
+  #failOnDisk({ code, message }: DiskError): void {
+    this.#fail(code === 'ENOSPC' || code === 'EDQUOT' ? 'room' : 'save', message);
   }
 
   #fail(kind: StoreRefusal['kind'], text: string): void {

@@ -179,6 +179,19 @@ describe('a delivery', () => {
     expect(r.disk.list('snap')).toEqual([]);
   });
 
+  it.each([
+    ['open', 'ENOSPC'],
+    ['write', 'ENOSPC'],
+    ['write', 'EDQUOT'],
+    ['sync', 'ENOSPC'],
+  ] as const)('is put off when the disk refuses to %s with %s, since rows would need more room', async (op, code) => {
+    const r = new Receiver();
+    r.disk.fault = (what) => (what === op ? code : undefined);
+    const d = r.begin().send(await new Leader().body());
+    await r.settle();
+    expect(d.outcomes).toMatchObject([{ refusal: { kind: 'room', text: expect.stringContaining(code) } }]);
+  });
+
   it.each<[string, (body: Buffer) => Buffer, string]>([
     ['a flipped bit', (b) => ((b[b.length - 2000] = (b[b.length - 2000] as number) ^ 1), b), 'decode'],
     ['no end', (b) => b.subarray(0, b.length - 1), 'decode'],
@@ -201,7 +214,7 @@ describe('a delivery', () => {
       const body = await leader.body();
       const r = new Receiver();
       let struck = 0;
-      r.disk.fault = (what, path) => (what === op && path.startsWith('snap/tmp-store') && struck++ === 0 ? 'ENOSPC' : undefined);
+      r.disk.fault = (what, path) => (what === op && path.startsWith('snap/tmp-store') && struck++ === 0 ? 'EIO' : undefined);
       const d = r.begin().send(body);
       await r.settle();
       expect([struck > 0, d.outcomes]).toMatchObject([true, [{ refusal: { kind: 'save' } }]]);
