@@ -53,6 +53,7 @@ class StoreReceiver {
   #file: IncomingFile | undefined;
   #bytes = 0;
   #isLarge = false;
+  #hasIndex = false;
   #unsyncedBytes = 0;
   /** Files that have arrived, but are not durable under their names. */
   #unfinishedFiles = 0;
@@ -122,7 +123,9 @@ class StoreReceiver {
       this.#names.add(name);
       // With an index, nothing else reads every row before the store is used.
       const records = isSegment ? new RecordCheck() : undefined;
-      const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge, (error, synced) => {
+      // The index comes first. Without one, all segments are read again at once to build it.
+      this.#hasIndex ||= !isSegment;
+      const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge && this.#hasIndex, (error, synced) => {
         this.#unsyncedBytes -= synced;
         this.#goOn(error);
       }));

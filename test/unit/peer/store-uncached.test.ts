@@ -22,9 +22,10 @@ function countUncached(disk: Disk): { bytes: number } {
 }
 
 it.each([
-  ['none of a small store', 0],
-  ['the segments of a large store, and not its index', uncachedBytesMin],
-])('%s', async (_, moreBytes) => {
+  ['none of a small store', 0, pageLayout.runs],
+  ['the segments of a large store, and not its index', uncachedBytesMin, pageLayout.runs],
+  ['none on a member that has to build the index', uncachedBytesMin, 0],
+])('%s', async (_, moreBytes, layout) => {
   const [leader, receiver] = [new Leader(), new Receiver()];
   const files = await leader.files();
   const [first] = files.files;
@@ -36,9 +37,9 @@ it.each([
   const last = files.files.at(-1);
   Object.assign(last ?? {}, { bytesAbout: (last?.bytesAbout ?? 0) + moreBytes });
   const [read, written] = [countUncached(leader.disk), countUncached(receiver.disk)];
-  const delivered = receiver.begin().send(await leader.bodyOf(files, {}, 2, pageLayout.runs));
+  const delivered = receiver.begin().send(await leader.bodyOf(files, {}, 2, layout));
   await receiver.settle();
   expect(delivered.outcomes).toEqual([{ refusal: undefined, index: files.consistentIndex }]);
   const wanted = moreBytes === 0 ? 0 : segmentBytes;
-  expect([read.bytes, written.bytes]).toEqual([wanted, wanted]);
+  expect([read.bytes, written.bytes]).toEqual([wanted, layout === 0 ? 0 : wanted]);
 });
