@@ -57,6 +57,14 @@ function kindsFor({ stage }: Scene): readonly Kind[] {
   return ['none', 'url', 'name', 'interrupted', fitting, fitting];
 }
 
+/** As the leader knows them; undefined without one. */
+const memberIds = ({ stage }: Scene): string | undefined =>
+  stage.leader?.server?.member.cluster
+    .members()
+    .map((m) => m.id)
+    .sort()
+    .join();
+
 export const replaceMember: Deed = async (scene) => {
   const { stage, dice } = scene;
   const members = stage.seats.filter((s) => s.id !== 0n);
@@ -71,6 +79,7 @@ export const replaceMember: Deed = async (scene) => {
   if (others.length === 0) return {};
   const other = pick(dice, others);
   const before = stage.health;
+  const ids = memberIds(scene);
   const wasFit = before.fit.includes(old);
   const mistake = kind === 'url' ? { url: other.peerUrl } : kind === 'name' ? { name: other.name } : {};
   if (kind === 'url' || kind === 'name') scene.note(`the ${kind} is that of ${other.name}`);
@@ -79,8 +88,9 @@ export const replaceMember: Deed = async (scene) => {
   const isOnlyDoor = kind === 'none' && stage.options.hidden && before.fit.includes(other);
   const asked = alone ? [old] : isOnlyDoor ? [other] : undefined;
   const { code, fewest } = await typed(scene, planOf(old, next, mistake), asked === undefined ? {} : { at: asked });
-  if (code === 0 && (kind === 'url' || kind === 'name'))
-    return { mayEnd: [old], fault: `replace takes the ${kind} of another member, and ends well` };
+  const isChanged = ids !== undefined && (memberIds(scene) ?? ids) !== ids;
+  if ((code === 0 || isChanged) && (kind === 'url' || kind === 'name'))
+    return { mayEnd: [old], fault: `replace takes the ${kind} of another member, and ${code === 0 ? 'ends well' : 'changes the members'}` };
   if (wasFit && fewest < before.running.length)
     return { mayEnd: [old], fault: `replace took out ${old.name}, which served, before its successor was there` };
   if (alone && code !== 0) return { mayEnd: [old], fault: 'replace does not end well when it is told of the old member only' };
