@@ -4,12 +4,12 @@
  *   node test/robustness/drill/faults.mjs             all of them
  *   node test/robustness/drill/faults.mjs backup join   those whose names begin so
  *
- * Each is looked for in TSETCD_DRILLS drills (100) from seed TSETCD_SEED (1) on.
+ * Each is looked for in TSETCD_DRILLS drills (300) from seed TSETCD_SEED (1) on.
  */
 import { drills } from './drills.mjs';
 import { faults } from './known-faults.mjs';
 
-const count = Number(process.env.TSETCD_DRILLS ?? 100);
+const count = Number(process.env.TSETCD_DRILLS ?? 300);
 const first = Number(process.env.TSETCD_SEED ?? 1);
 const wanted = process.argv.slice(2);
 let missed = 0;
