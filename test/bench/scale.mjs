@@ -50,7 +50,7 @@ async function fill(m, client, { folder = 'random', from = 0, to, order = scatte
 }
 
 async function compact(client, physical = true) {
-  const { header } = await client.get('probe');
+  const { header } = await client.put('probe', 'x');
   await client.compact(header.revision, { physical });
 }
 
@@ -106,7 +106,7 @@ export const steps = {
     await phase('ordered', () => fill(m, client, { folder: 'ordered', to: upTo(1), order: inOrder }));
   },
   async compaction({ m, client, keys, phase }) {
-    await compact(client);
+    await phase('compaction after the fill', () => compact(client));
     await fill(m, client, { to: Math.min(keys, deadRows) });
     await phase('compaction', () => compact(client));
   },
