@@ -13,10 +13,10 @@
  *   meanwhile.
  *
  * The previous compaction left each key at most one version. Only keys written since then have
- * more, so the scan begins at the revision of that compaction, and the index finds the one older
- * version of each key that the scan meets. The first compaction begins where a key was first
- * replaced or deleted. The cost depends on the number of writes since then, not
- * on the size of the store. A compaction that makes a hash is an exception: the hash covers every
+ * more, so the scan begins at the revision of that compaction; the first one begins where a key was
+ * first replaced or deleted. Only rows that replace or delete a key are looked up in the index, which
+ * finds the version before them. So the cost depends on the writes since the last compaction, not on
+ * the size of the store, and new keys cost only their reading. A compaction that makes a hash is an exception: the hash covers every
  * row up to the compacted revision, so the whole store is read.
  */
 import { fromLatin1, utf8 } from '../../base/bytes.ts';
@@ -30,7 +30,7 @@ import { databaseSize } from '../../store/logged-defragment.ts';
 import { revisionKey } from '../../store/bbolt/revision-key.ts';
 import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
 import { KvHasher } from './hash.ts';
-import { rowKeyText } from './key-value.ts';
+import { createsKey, rowKeyText } from './key-value.ts';
 import type { ReaderPins } from './reader-pins.ts';
 import { type ReadRow, RowsByKey } from './rows-by-key.ts';
 import { SliceBudget, sliceMs } from './slices.ts';
@@ -54,6 +54,9 @@ const busyMs = 50;
  * load without a break.
  */
 const busyMsMax = 1000;
+
+/** What a row that is only read counts in a batch. */
+const passedRowShare = 1 / 16;
 
 /** Keys in the `meta` bucket, as in etcd. */
 export const scheduledCompactKey = utf8('scheduledCompactRev');
@@ -107,7 +110,9 @@ export class Compaction {
   #scanOpenedMs = 0;
   /** Rows that were read and may have to be deleted. */
   readonly #changed = new RowsByKey();
-  /** Whether these are looked at now, or more are read. */
+  /** Rows of the current revision that have created their keys, and are not among those. */
+  readonly #created: Row[] = [];
+  /** Whether the changed rows are looked at now, or more are read. */
   #isCleaning = false;
   #hasReadAll = false;
   /** The last row that was read. */
@@ -254,14 +259,28 @@ export class Compaction {
     }
     const isNew = row !== undefined && (row.main !== this.#main || row.sub > this.#sub);
     if (isNew) {
+      if (row.main !== this.#main) this.#created.length = 0;
       this.#main = row.main;
       this.#sub = row.sub;
-      if (this.#hasher === undefined) this.#changed.add(row);
-      else this.#hasher.add(row, this.#keeps({ ...row, key: rowKeyText(row.value) }));
+      this.#take(row);
+    }
+    return budget.spend(row?.value.length) ? 'out of time' : undefined;
+  }
+
+  #take(row: Row): void {
+    if (this.#hasher !== undefined) {
+      this.#hasher.add(row, this.#keeps({ ...row, key: rowKeyText(row.value) }));
+      this.#rows++;
+    } else if (createsKey(row.value)) {
+      this.#created.push(row);
+      this.#rows += passedRowShare;
+    } else {
+      // A transaction may delete a key that it has created, and the index is asked for earlier revisions only.
+      for (const created of this.#created.splice(0)) this.#changed.add(created);
+      this.#changed.add(row);
       this.#isCleaning = this.#changed.isFull;
       this.#rows++;
     }
-    return budget.spend(row?.value.length) ? 'out of time' : undefined;
   }
 
   #clean(budget: SliceBudget): SliceEnd | undefined {
@@ -278,17 +297,17 @@ export class Compaction {
   }
 
   /**
-   * Deletes a row unless it has to stay, and the only version of its key before the scan. The scan does
-   * not meet that one, unless it reads the whole store. Both are deleted in the same turn, so that
-   * a commit contains both deletions. @returns whether the row stays
+   * Deletes a row unless it has to stay, and what is left of its key's earlier revisions: the version
+   * before the scan, or the one that created the key. All are deleted in the same turn, so that a commit
+   * contains all deletions. @returns whether the row stays
    */
   #keeps(row: ReadRow): boolean {
     const { backend } = this.#options;
     const key = fromLatin1(row.key);
-    if (this.#hasher === undefined && row.main > this.#singleUpTo) {
-      const older = backend.visible(key, this.#singleUpTo);
-      if (older !== undefined) this.#kill(key, older);
-    }
+    if (this.#hasher === undefined && row.main > this.#singleUpTo)
+      // There are several only behind a damaged row, which the scan has passed over.
+      for (let older = backend.visible(key, row.main - 1); older !== undefined; older = backend.visible(key, older.main - 1))
+        this.#kill(key, older);
     const newest = row.tombstone ? undefined : backend.visible(key, this.rev);
     const keeps = row.tombstone ? row.main === this.rev : newest?.main === row.main && newest.sub === row.sub;
     if (!keeps) this.#kill(key, row);

@@ -96,6 +96,16 @@ export function rowKeyText(row: Uint8Array): string {
   return asBuffer(row).latin1Slice(varintEnd, varintEnd + length);
 }
 
+/** Whether the row has version 1: its key did not exist before. */
+export function createsKey(row: Uint8Array): boolean {
+  if (row[0] !== tagKey) return false;
+  const length = getVarint(row, 1);
+  varintEnd += length;
+  if (row[varintEnd] === tagCreateRevision) getVarint(row, varintEnd + 1);
+  if (row[varintEnd] === tagModRevision) getVarint(row, varintEnd + 1);
+  return row[varintEnd] === tagVersion && row[varintEnd + 1] === 1;
+}
+
 /** The position after the last varint that was read: a second result that needs no object. */
 let varintEnd = 0;
 

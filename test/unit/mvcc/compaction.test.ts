@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { setFailpoints } from '../../../src/base/failpoint.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -253,6 +253,20 @@ describe('a compaction after another one', () => {
     }
   });
 
+  test('looks up only the keys that were replaced or deleted, however many were created', () => {
+    const h = new Harness({ hashedKeysMax: 0 });
+    for (let i = 0; i < 5000; i++) {
+      h.put(`k${String(i)}`, 'v');
+      if (i % 1000 === 0) h.put('often', 'again');
+    }
+    h.delete('k7');
+    h.put('k8', 'again');
+    const visible = vi.spyOn(h.backend, 'visible');
+    h.compact(h.store.currentRev);
+    expect(visible.mock.calls.length).toBeLessThan(30);
+    expect(h.backend.rowCount).toBe(5000);
+  });
+
   test.each([1, 2, 3, 4, 5, 6, 7, 8])('leaves the same rows as one that reads the whole store (seed %i)', (seed) => {
     const random = new SeededRandom(seed);
     const [one, whole] = [new Harness({ hashedKeysMax: 0, compactionBatchRows: 7 }), new Harness({ hashedKeysMax: Infinity })];
@@ -270,6 +284,13 @@ describe('a compaction after another one', () => {
           h.txn((t) => {
             t.deleteRange({ key: bytes('k1'), end: bytes('k2') });
             t.put(bytes(key), bytes('together'), 0n);
+          });
+        });
+      } else if (what === 16) {
+        both((h) => {
+          h.txn((t) => {
+            t.put(bytes(key), bytes('for a moment'), 0n);
+            t.deleteRange({ key: bytes('k2'), end: bytes('k4') });
           });
         });
       } else if (what === 17) {
