@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beside, etcdctl, library, tool } from './loads.mjs';
 import { sleep, top } from './members.mjs';
+import { steadyPuts } from './steady-puts.mjs';
 
 const value = randomBytes(512).toString('hex');
 const keysPerTxn = 100;
@@ -67,16 +68,8 @@ async function update(m, client, { keys, seconds }) {
       grown.push(m.diskMB() - before);
     }
   })();
-  const perTick = Math.round(updatesPerSecond / 20);
-  let puts = 0;
-  for (let tick = performance.now(); Math.max(tick, performance.now()) < end; tick += 50, puts += perTick) {
-    await Promise.all(
-      Array.from({ length: perTick }, () =>
-        client.put(nameOf('random', Math.floor((Math.random() * keys) / hotEvery) * hotEvery, scattered), value),
-      ),
-    );
-    await sleep(Math.max(0, tick + 50 - performance.now()));
-  }
+  const hotKey = () => nameOf('random', Math.floor((Math.random() * keys) / hotEvery) * hotEvery, scattered);
+  const puts = await steadyPuts(m.members[0].url, { perSecond: updatesPerSecond, seconds, key: hotKey, value });
   await compacting;
   console.error(`grown at each compaction, MB: ${grown.join(' ')}`);
   const after = m.diskMB() - before;

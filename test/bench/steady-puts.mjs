@@ -1,0 +1,36 @@
+// Puts at a fixed rate, by Node's own HTTP/2. The client library would take half a processor for 2,000 a second, and delay the probes in its process.
+import { connect } from 'node:http2';
+import { sleep } from './members.mjs';
+
+const tickMs = 5;
+/** Puts that wait for their answers. A member that leaves more gets fewer a second, which the result shows. */
+const waitingMax = 200;
+const headers = { ':method': 'POST', ':path': '/etcdserverpb.KV/Put', 'content-type': 'application/grpc', te: 'trailers' };
+
+/** A field of bytes, up to 16 KiB. */
+function field(tag, text) {
+  const { length } = text;
+  return Buffer.concat([Buffer.from(length < 128 ? [tag, length] : [tag, (length & 127) | 128, length >> 7]), Buffer.from(text, 'latin1')]);
+}
+
+/** @param key  gives the next key @returns the number of puts that were acknowledged */
+export async function steadyPuts(url, { perSecond, seconds, key, value }) {
+  const session = connect(url);
+  const valueField = field(0x12, value);
+  let [sent, ended, done] = [0, 0, 0];
+  const put = () => {
+    const message = Buffer.concat([Buffer.alloc(5), field(0x0a, key()), valueField]);
+    message.writeUInt32BE(message.length - 5, 1);
+    const stream = session.request(headers);
+    stream.on('trailers', (trailers) => (done += Number(trailers['grpc-status'] === '0')));
+    stream.on('close', () => ended++);
+    stream.resume().end(message);
+  };
+  const begun = performance.now();
+  for (let ms = 0; ms < seconds * 1000; ms = performance.now() - begun) {
+    for (; sent < (ms * perSecond) / 1000 && sent - ended < waitingMax; sent++) put();
+    await sleep(tickMs);
+  }
+  await new Promise((resolve) => session.close(resolve));
+  return done;
+}
