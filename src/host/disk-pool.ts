@@ -11,6 +11,9 @@ import { UncachedIo } from './uncached-io.ts';
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
 
+/** Never changed. New memory for each megabyte of the write-ahead log would make V8 collect its heap more often. */
+let sharedZeros: Uint8Array | undefined;
+
 type Done = (error: NodeJS.ErrnoException | null) => void;
 
 /** A queue of jobs that all handles with the same name share. */
@@ -147,7 +150,7 @@ function allocate(fd: number, upTo: number, done: Done): void {
       done(failed);
       return;
     }
-    const zeros = new Uint8Array(allocateStepBytes);
+    const zeros = (sharedZeros ??= new Uint8Array(allocateStepBytes));
     const from = (at: number): void => {
       if (at >= upTo) {
         done(null);
