@@ -118,10 +118,9 @@ export class WriteTxn {
     const previous = backend.latest(key);
     if (previous !== undefined && !previous.tombstone) {
       const known = previous.version > 0 ? previous : this.#fieldsOf(previous);
-      if (known !== undefined) {
-        createRevision = known.createRevision;
-        version = known.version + 1;
-      }
+      createRevision = known?.createRevision ?? main;
+      // Never 1, even after a damaged row: a compaction looks for no older row before version 1.
+      version = (known?.version ?? 1) + 1;
     }
     const kv = encodeKeyValue(key, createRevision, main, version, value, lease);
     backend.append({ main, sub: this.#sub++, tombstone: false, key, kv, lease, version, createRevision });
@@ -134,7 +133,7 @@ export class WriteTxn {
 
   /**
    * Reads the previous version of a key. Returns undefined if that row is damaged and there is no
-   * other member; the key then begins again with this write, which also repairs it.
+   * other member; this write then counts as the key's creation, and repairs it.
    *
    * @throws AwaitedRowError before the first write. After it, the transaction cannot start again,
    * and the member stops

@@ -1,7 +1,7 @@
 // A row that cannot be read: who asks for it is told so, the member says whether it goes on, and all else goes on as before.
 import { describe, expect, test } from 'vitest';
 import { DamagedRowError, type RangeResult, type ReadError } from '../../../src/server/mvcc/types.ts';
-import { CorruptError, type KeyRange, type RowScan } from '../../../src/store/backend.ts';
+import { CorruptError, type KeyRange, type RowScan, type ScanOptions } from '../../../src/store/backend.ts';
 import { bytes, decodeKv, eventText, everything, Harness, keyRange, query, rangeText, watchOptions } from './harness.ts';
 
 interface Damage {
@@ -12,9 +12,9 @@ interface Damage {
   value: string;
 }
 
-function setUp(options: { readonly goesOn?: boolean } = {}): Damage {
+function setUp({ goesOn, ...options }: { readonly goesOn?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
   const told: CorruptError[] = [];
-  const h = new Harness(options.goesOn === false ? {} : { damaged: (error) => void told.push(error) });
+  const h = new Harness(goesOn === false ? options : { ...options, damaged: (error) => void told.push(error) });
   const damage: Damage = { h, told, value: 'bad' };
   const error = (): CorruptError => new CorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   const read = h.backend.read.bind(h.backend);
@@ -24,13 +24,16 @@ function setUp(options: { readonly goesOn?: boolean } = {}): Damage {
     return row;
   };
   const scan = h.backend.scan.bind(h.backend);
-  h.backend.scan = (from, to): RowScan => {
+  h.backend.scan = (from, to, { onCorrupt }: ScanOptions = {}): RowScan => {
     const inner = scan(from, to);
     return {
       next() {
-        const row = inner.next();
-        if (row !== undefined && !row.tombstone && decodeKv(row.value).value === damage.value) throw error();
-        return row;
+        for (;;) {
+          const row = inner.next();
+          if (row === undefined || row.tombstone || decodeKv(row.value).value !== damage.value) return row;
+          if (onCorrupt === undefined) throw error();
+          onCorrupt(error());
+        }
       },
       close: () => inner.close(),
     };
@@ -95,10 +98,10 @@ describe('a write', () => {
     h.put('a', '1');
     h.put('a', 'bad');
     h.put('a', '2');
-    expect(rangeText(h.range(keyRange('a')))).toEqual(['a=2 4/4/1']);
+    expect(rangeText(h.range(keyRange('a')))).toEqual(['a=2 4/4/2']);
     expect(told).toHaveLength(1);
     h.put('a', '3');
-    expect(rangeText(h.range(keyRange('a')))).toEqual(['a=3 4/5/2']);
+    expect(rangeText(h.range(keyRange('a')))).toEqual(['a=3 4/5/3']);
   });
 
   test('that reads it first fails; behind its first write the txn takes effect as a whole, and its answer is the damage', () => {
@@ -115,6 +118,29 @@ describe('a write', () => {
       t.put(bytes('c'), bytes('1'), 0n);
     });
     expect(h.range(everything, { countOnly: true }).count).toBe(3);
+  });
+});
+
+describe.each([['of a large store', 0]])('a compaction %s removes it', (_, hashedKeysMax) => {
+  test.each([
+    ['written', ['put']],
+    ['deleted', ['delete']],
+    ['deleted and written', ['delete', 'put']],
+    ['compacted and written', ['compact', 'put']],
+  ])('when its key was %s', (_, steps) => {
+    const { h } = setUp({ hashedKeysMax });
+    h.put('b', '1');
+    h.put('b', '2');
+    h.put('a', 'bad');
+    for (const step of steps) {
+      if (step === 'put') h.put('a', 'healed');
+      else if (step === 'delete') h.delete('a');
+      else h.compact(h.store.currentRev);
+    }
+    h.put('b', '3');
+    h.compact(h.store.currentRev);
+    expect(h.backend.rowCount).toBe(steps.includes('put') ? 2 : 1);
+    expect(rangeText(h.range(everything))).toHaveLength(h.backend.rowCount);
   });
 });
 
