@@ -76,7 +76,7 @@ export interface CompactionOptions {
   readonly hashed: boolean;
   /** Number of rows read, or looked at again, between two pauses. */
   readonly batchRows: number;
-  /** Reports a damaged row. If this returns, the compaction leaves the row. */
+  /** Reports a damaged row. If this returns, the compaction passes over the row. */
   readonly damaged: ReportDamage;
   readonly sleepMs: number;
   /** Reports how long each slice of work held the event loop, in ms. */
@@ -115,6 +115,8 @@ export class Compaction {
   /** Whether the changed rows are looked at now, or more are read. */
   #isCleaning = false;
   #hasReadAll = false;
+  /** Whether the scan has passed over a damaged row, which only the index can then find. */
+  #hasPassedDamage = false;
   /** The last row that was read. */
   #main: number;
   /** Up to this revision, each key has at most one version. */
@@ -221,9 +223,9 @@ export class Compaction {
     this.#scanOpenedMs = this.#options.clock.mono();
     const { backend, damaged } = this.#options;
     const onCorrupt = (error: CorruptError): void => {
-      // A row that no member has stays. This has no effect, since reads before the compacted
-      // revision are refused.
       if (damaged(error) === true) throw new AwaitedRowError(error.message, { cause: error });
+      // A row that no member has stays until a later row of its key replaces it.
+      this.#hasPassedDamage = true;
     };
     return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true }));
   }
@@ -304,7 +306,9 @@ export class Compaction {
   #keeps(row: ReadRow): boolean {
     const { backend } = this.#options;
     const key = fromLatin1(row.key);
-    if (this.#hasher === undefined && row.main > this.#singleUpTo)
+    // A compaction with a hash has already met every older row that is intact.
+    const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasPassedDamage;
+    if (mayHaveOlder)
       // There are several only behind a damaged row, which the scan has passed over.
       for (let older = backend.visible(key, row.main - 1); older !== undefined; older = backend.visible(key, older.main - 1))
         this.#kill(key, older);

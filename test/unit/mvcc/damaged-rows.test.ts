@@ -121,7 +121,10 @@ describe('a write', () => {
   });
 });
 
-describe.each([['of a large store', 0]])('a compaction %s removes it', (_, hashedKeysMax) => {
+describe.each([
+  ['of a large store', 0],
+  ['with a hash', Infinity],
+])('a compaction %s removes it', (_, hashedKeysMax) => {
   test.each([
     ['written', ['put']],
     ['deleted', ['delete']],
