@@ -144,6 +144,8 @@ export interface StorageSizes {
   readonly raftMessageBytes: number;
   /** See `ReadyLoopOptions.prefersLog`. */
   readonly prefersLog?: boolean | undefined;
+  /** See `storeDefaults.hashedKeysMax`; overrides the feature gate. */
+  readonly hashedKeysMax?: number | undefined;
 }
 
 /** The member has applied its own removal from the cluster. */

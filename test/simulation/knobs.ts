@@ -92,6 +92,8 @@ const storeFilesShare = 0.8;
 const prefersLogShare = 0.5;
 /** Share of seeds whose index has several key trees, as that of a very large store. */
 const indexRunsShare = 0.25;
+/** Share of seeds whose compactions read only what was written since the last one, as those of a large store. */
+const unhashedShare = 0.4;
 
 export interface Fault {
   readonly at: number;
@@ -181,6 +183,7 @@ export function planOf(seed: number, also: Shares = {}): Plan {
     const { sizes } = knobs;
     knobs.sizes = { ...sizes, store: { ...sizes.store, indexRunBytes: pick(length, [200, 1000, 5000]) } };
   }
+  if (length.float() < unhashedShare) knobs.sizes = { ...knobs.sizes, hashedKeysMax: -1 };
   return isLong ? long(plan) : plan;
 }
 

@@ -41,12 +41,14 @@ import { WriteTxn, type Change, type TxnOwner } from './write-txn.ts';
 export const compactionBatchRowsDefault = 1000;
 /** Pause between two batches; etcd's `--compaction-sleep-interval`. */
 export const compactionSleepMsDefault = 10;
-/**
- * Maximum number of keys for which a compaction hashes the remaining rows. etcd does so at any
- * size. The hash requires reading the whole store, which takes 26 s for a million rows, so larger
- * stores have it only if members compare the hashes of compactions (feature gate CompactHashCheck).
- */
-export const hashedKeysMaxDefault = 10_000;
+export const storeDefaults = {
+  /**
+   * Maximum number of keys for which a compaction hashes the remaining rows. etcd does so at any
+   * size. The hash requires reading the whole store, which takes 26 s for a million rows, so larger
+   * stores have it only if members compare the hashes of compactions (feature gate CompactHashCheck).
+   */
+  hashedKeysMax: 10_000,
+};
 /**
  * Maximum number of bytes in refused events that are kept for one stream. Further events are read
  * from the log when the receiver has room.
@@ -66,8 +68,8 @@ export interface StoreOptions {
   readonly compactionBatchRows?: number;
   readonly compactionSleepMs?: number;
   readonly watchBufferBytes?: number;
-  /** See `hashedKeysMaxDefault`. */
-  readonly hashedKeysMax?: number;
+  /** See `storeDefaults.hashedKeysMax`. */
+  readonly hashedKeysMax?: number | undefined;
   /** By default, any damaged row stops the member. */
   readonly damaged?: ReportDamage;
 }
@@ -114,7 +116,7 @@ export class Store implements MvccStore, TxnOwner {
         throw error;
       });
     this.#sleepMs = options.compactionSleepMs ?? compactionSleepMsDefault;
-    this.#hashedKeysMax = options.hashedKeysMax ?? hashedKeysMaxDefault;
+    this.#hashedKeysMax = options.hashedKeysMax ?? storeDefaults.hashedKeysMax;
     this.#hub = new WatchHub({
       clock: options.clock,
       store: this,

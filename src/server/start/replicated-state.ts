@@ -10,7 +10,7 @@ import { BucketAuthStore } from '../auth/bucket-auth-store.ts';
 import { Lessor, minLeaseTtl } from '../lease/lessor.ts';
 import { DamagedRows } from '../maintenance/damaged-rows.ts';
 import { Cluster } from '../membership/cluster.ts';
-import { hashedKeysMaxDefault, Store } from '../mvcc/store.ts';
+import { Store } from '../mvcc/store.ts';
 import type { ServerOptions } from '../server.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { CurrentStore } from './current-store.ts';
@@ -76,7 +76,7 @@ export function openState({ server, store, backend, memberId, clusterId }: State
     log,
     compactionBatchRows: config.compactionBatchLimit,
     compactionSleepMs: config.compactionSleepMs,
-    hashedKeysMax: config.compactHashCheckEnabled ? Infinity : hashedKeysMaxDefault,
+    hashedKeysMax: server.sizes?.hashedKeysMax ?? (config.compactHashCheckEnabled ? Infinity : undefined),
     damaged: damagedRows.met,
   });
   undo.push(() => kv.close());
