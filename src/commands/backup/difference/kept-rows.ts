@@ -1,17 +1,18 @@
 /**
  * The rows of a whole backup that a later compaction left. Each is stored as one number of 64 bits,
  * 44 for the main revision and 20 for its number in the transaction, so that millions can be sorted
- * without further memory.
+ * in place.
  *
  * In a file they are sorted: for each row, the varints of the difference to the main revision
  * before it, and of its number in the transaction; all compressed (RFC 1951).
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { Reader } from '../../../api/proto-io.ts';
-import { varintSize, writeVarint } from '../../../base/varint.ts';
+import { writeVarint } from '../../../base/varint.ts';
 import { BackupError } from '../backup-error.ts';
 
-const subFactor = 2 ** 20;
+const subBits = 20;
+const subFactor = 2 ** subBits;
 /** The low half of a number contains 12 bits of the main revision. */
 const lowFactor = 2 ** 12;
 const mainMax = 2 ** 44 - 1;
@@ -22,6 +23,12 @@ const rowsAtFirst = 1024;
 const level = 1;
 const packedBytes = 1024 * 1024;
 const bytesMax = 2 ** 30;
+const rowBytesMax = 10;
+/** Limits of the memory for one bit for each possible row: as much as the rows take, and 256 MiB. */
+const bitsPerRowMax = 64;
+const bitsMax = 2 ** 31;
+
+type TakeRow = (main: number, sub: number) => void;
 
 /** There are too many rows, or their revisions are too high: only a whole backup is possible. */
 export class TooManyRows extends Error {}
@@ -30,6 +37,8 @@ export class KeptRows {
   #rows = new BigUint64Array(rowsAtFirst);
   #halves = new Uint32Array(this.#rows.buffer);
   #count = 0;
+  #mainMax = 0;
+  #subMax = 0;
 
   get count(): number {
     return this.#count;
@@ -48,6 +57,8 @@ export class KeptRows {
     this.#halves[2 * this.#count] = (main % lowFactor) * subFactor + sub;
     this.#halves[2 * this.#count + 1] = Math.floor(main / lowFactor);
     this.#count++;
+    if (main > this.#mainMax) this.#mainMax = main;
+    if (sub > this.#subMax) this.#subMax = sub;
   }
 
   #grow(): void {
@@ -58,23 +69,52 @@ export class KeptRows {
   }
 
   pack(): Buffer {
-    this.#rows.subarray(0, this.#count).sort();
-    let bytes = 0;
-    this.#each((step, sub) => (bytes += varintSize(step) + varintSize(sub)));
-    const all = Buffer.allocUnsafe(bytes);
+    const parts: Buffer[] = [];
+    let part = Buffer.allocUnsafe(0);
     let at = 0;
-    this.#each((step, sub) => (at = writeVarint(all, writeVarint(all, at, step), sub)));
-    return deflateRawSync(all, { level, chunkSize: packedBytes });
+    let last = 0;
+    const take = (main: number, sub: number): void => {
+      if (at + rowBytesMax > part.length) {
+        parts.push(part.subarray(0, at));
+        part = Buffer.allocUnsafe(packedBytes);
+        at = 0;
+      }
+      at = writeVarint(part, writeVarint(part, at, main - last), sub);
+      last = main;
+    };
+    const bits = (this.#mainMax + 1) * (this.#subMax + 1);
+    if (bits <= Math.min(bitsMax, this.#count * bitsPerRowMax)) this.#eachByBits(bits, take);
+    else this.#eachSorted(take);
+    return deflateRawSync(Buffer.concat([...parts, part.subarray(0, at)]), { level, chunkSize: packedBytes });
   }
 
-  #each(take: (step: number, sub: number) => void): void {
-    let last = 0;
+  #eachSorted(take: TakeRow): void {
+    this.#rows.subarray(0, this.#count).sort();
+    for (let i = 0; i < this.#count; i++) take(this.#mainAt(i), this.#subAt(i));
+  }
+
+  /** Orders the rows by setting one bit for each, in a fifth of the time of a sort. */
+  #eachByBits(bits: number, take: TakeRow): void {
+    const subs = this.#subMax + 1;
+    const words = new Int32Array(Math.ceil(bits / 32));
     for (let i = 0; i < this.#count; i++) {
-      const low = this.#halves[2 * i] as number;
-      const main = (this.#halves[2 * i + 1] as number) * lowFactor + Math.floor(low / subFactor);
-      take(main - last, low % subFactor);
-      last = main;
+      const bit = this.#mainAt(i) * subs + this.#subAt(i);
+      words[bit >>> 5] = (words[bit >>> 5] as number) | (1 << bit);
     }
+    for (let i = 0; i < words.length; i++)
+      for (let word = words[i] as number; word !== 0; word &= word - 1) {
+        const bit = i * 32 + 31 - Math.clz32(word & -word);
+        const main = Math.floor(bit / subs);
+        take(main, bit - main * subs);
+      }
+  }
+
+  #mainAt(i: number): number {
+    return (this.#halves[2 * i + 1] as number) * lowFactor + ((this.#halves[2 * i] as number) >>> subBits);
+  }
+
+  #subAt(i: number): number {
+    return (this.#halves[2 * i] as number) & (subFactor - 1);
   }
 }
 

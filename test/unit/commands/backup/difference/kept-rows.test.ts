@@ -21,10 +21,11 @@ function read(packed: Uint8Array): Row[] {
 
 it('rows come back in order, whatever order they arrive in', () => {
   const next = random(1);
-  for (const mainMax of [10, 5000, 2 ** 33, 2 ** 44 - 1]) {
+  const sparse = [10, 5000, 2 ** 33, 2 ** 44 - 1].map((mainMax) => [mainMax, 2 ** 20] as const);
+  for (const [mainMax, subs] of [...sparse, [1, 5000], [100, 33], [4000, 1], [9000, 3]] as const) {
     const all = new Map<string, Row>();
     for (let i = 0; i < 3000; i++) {
-      const row: Row = [1 + Math.floor(next() * mainMax), Math.floor(next() ** 8 * 2 ** 20)];
+      const row: Row = [1 + Math.floor(next() * mainMax), Math.floor(next() ** 8 * subs)];
       all.set(row.join(), row);
     }
     const kept = new KeptRows();
@@ -34,6 +35,16 @@ it('rows come back in order, whatever order they arrive in', () => {
     expect(read(kept.pack())).toEqual(rows.sort(([a, x], [b, y]) => a - b || x - y));
   }
   expect(read(new KeptRows().pack())).toEqual([]);
+});
+
+it('a list of several megabytes loses no row', () => {
+  const count = 1_200_000;
+  const kept = new KeptRows();
+  for (let main = count; main > 0; main--) kept.addRow(main, main % 3);
+  const reader = new KeptRowReader(kept.pack(), 'x');
+  let main = 1;
+  for (; reader.main === main && reader.sub === main % 3; main++) reader.next();
+  expect([main, reader.main]).toEqual([count + 1, Infinity]);
 });
 
 describe('only a whole backup is possible', () => {
