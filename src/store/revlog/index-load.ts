@@ -4,9 +4,8 @@
  */
 import type { KeyIndex } from '../index/key-index.ts';
 import { cellFlag, inlineKeyMax, leafCellHeader, payloadBytesAt } from '../index/page-format.ts';
-import { moveBytes } from '../index/tree.ts';
 import { countBytes, payloadMax, shortPayload } from '../index/version-cell.ts';
-import { cellInEntry, entryBytes, entryOf, type IndexEntry, mainOf, type RowRun, subOf } from './row-batch.ts';
+import { cellInEntry, copyFrom, entriesOf, entryBytes, entryOf, type IndexEntry, mainOf, type RowRun, subOf } from './row-batch.ts';
 import type { RowReader } from './row-reader.ts';
 import { RowSort, type RowSortPlace, type SortedFile } from './row-sort.ts';
 
@@ -26,7 +25,7 @@ export class IndexLoad {
   readonly #index: KeyIndex;
   readonly #rows: RowSort;
   /** Cells that the index gets next. */
-  readonly #cells = Buffer.allocUnsafeSlow(stagedBytes + cellBytesMax);
+  readonly #cells = entriesOf(stagedBytes + cellBytesMax);
   readonly #sizes = new Uint16Array(Math.ceil(stagedBytes / cellBytesMin) + 1);
   #staged = 0;
   #bytes = 0;
@@ -74,13 +73,14 @@ export class IndexLoad {
     return count;
   }
 
-  #stage({ bytes, view, at }: RowRun, isNewest: boolean): void {
+  #stage(row: RowRun, isNewest: boolean): void {
+    const { bytes, view, at } = row;
     if (this.#bytes >= stagedBytes) this.#flush();
     const [from, to] = [at + cellInEntry, this.#bytes];
     const flags = bytes[from] as number;
     let size = entryBytes(view, at) - cellInEntry;
-    const cells = this.#cells;
-    moveBytes(bytes, from, cells, to, size);
+    const cells = this.#cells.bytes;
+    copyFrom(row, from, this.#cells, to, size);
     if (isNewest) cells[to] = flags | cellFlag.newest;
     else {
       // Only the newest version has its version count.
@@ -101,7 +101,7 @@ export class IndexLoad {
   }
 
   #flush(): void {
-    if (this.#staged > 0) this.#index.loadCells(this.#cells, this.#sizes, this.#staged);
+    if (this.#staged > 0) this.#index.loadCells(this.#cells.bytes, this.#sizes, this.#staged);
     this.#staged = 0;
     this.#bytes = 0;
   }

@@ -55,8 +55,12 @@ const fewKeys = 24;
  */
 const stepsMax = 16;
 const bytesMin = 64 * 1024;
+const fetchedRows = 32;
+const cacheLineBytes = 64;
 /** A loop copies fewer bytes faster than a native call. */
 const shortCopy = 96;
+/** The same for a loop that copies four bytes at a time. */
+const wordCopy = 256;
 
 export class RowBatch implements RowRun {
   readonly #bytesMax: number;
@@ -71,6 +75,8 @@ export class RowBatch implements RowRun {
   #words = new Float64Array(0);
   #next = 0;
   commonBytes = 0;
+  /** Keeps the compiler from dropping the reads of `#fetch`. */
+  fetched = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -168,7 +174,23 @@ export class RowBatch implements RowRun {
   }
 
   next(): boolean {
+    if (this.#next % fetchedRows === 0) this.#fetch();
     return this.#next++ < this.#count;
+  }
+
+  /**
+   * Touches the next entries, which are spread over the memory. The processor then waits for all of
+   * them at once, and not for one after the other.
+   */
+  #fetch(): void {
+    const { bytes } = this;
+    const last = bytes.length - 1;
+    let sum = 0;
+    for (let i = this.#next; i < Math.min(this.#count, this.#next + fetchedRows); i++) {
+      const at = this.#starts[this.#order[i] as number] as number;
+      sum += (bytes[at] as number) + (bytes[Math.min(last, at + cacheLineBytes)] as number);
+    }
+    this.fetched = sum;
   }
 
   clear(): void {
@@ -220,13 +242,13 @@ export class RowBatch implements RowRun {
 
   /** Up to where all keys in [from, to) are equal. */
   #commonBytes(from: number, to: number, depth: number): number {
-    const bytes = this.bytes;
+    const { view } = this;
     const first = this.#starts[this.#order[from] as number] as number;
     let end = Infinity;
-    for (let i = from; i < to; i++) end = Math.min(end, this.view.getUint32(this.#starts[this.#order[i] as number] as number, true));
+    for (let i = from; i < to; i++) end = Math.min(end, view.getUint32(this.#starts[this.#order[i] as number] as number, true));
     for (let i = from + 1; i < to && end > depth; i++) {
       const start = this.#starts[this.#order[i] as number] as number;
-      for (let k = depth; k < end; k++) if (bytes[first + keyInEntry + k] !== bytes[start + keyInEntry + k]) end = k;
+      end = firstDifference(view, first + keyInEntry, view, start + keyInEntry, depth, end);
     }
     return end;
   }
@@ -252,19 +274,23 @@ export class RowBatch implements RowRun {
   }
 }
 
-type Entries = Pick<RowRun, 'bytes' | 'view'>;
+export type Entries = Pick<RowRun, 'bytes' | 'view'>;
 
 /** Compares the keys of two entries, which are equal up to `depth`. */
 export function compareKeys(a: Entries, aAt: number, b: Entries, bAt: number, depth: number): number {
   const aLength = a.view.getUint32(aAt, true);
   const bLength = b.view.getUint32(bAt, true);
   const end = aLength < bLength ? aLength : bLength;
-  const [x, y] = [a.bytes, b.bytes];
-  for (let i = depth; i < end; i++) {
-    const difference = (x[aAt + keyInEntry + i] as number) - (y[bAt + keyInEntry + i] as number);
-    if (difference !== 0) return difference;
-  }
-  return aLength - bLength;
+  const i = firstDifference(a.view, aAt + keyInEntry, b.view, bAt + keyInEntry, depth, end);
+  return i < end ? a.view.getUint8(aAt + keyInEntry + i) - b.view.getUint8(bAt + keyInEntry + i) : aLength - bLength;
+}
+
+/** The first place in [from, to) at which two keys differ; `to` if there is none. */
+function firstDifference(a: DataView, aAt: number, b: DataView, bAt: number, from: number, to: number): number {
+  let i = from;
+  while (i + 4 <= to && a.getInt32(aAt + i, true) === b.getInt32(bAt + i, true)) i += 4;
+  while (i < to && a.getUint8(aAt + i) === b.getUint8(bAt + i)) i++;
+  return i;
 }
 
 /**
@@ -290,6 +316,23 @@ export function commonKeyBytes(runs: readonly RowRun[]): number {
       if (first.bytes[first.at + keyInEntry + common] !== run.bytes[run.at + keyInEntry + common]) break;
   }
   return common;
+}
+
+/** Copies a part of a run's entry to another buffer. For most entries, a loop is faster than a native call. */
+export function copyFrom({ bytes, view }: Entries, at: number, to: Entries, target: number, size: number): void {
+  if (size > wordCopy) {
+    bytes.copy(to.bytes, target, at, at + size);
+    return;
+  }
+  let i = 0;
+  for (; i + 4 <= size; i += 4) to.view.setInt32(target + i, view.getInt32(at + i, true), true);
+  for (; i < size; i++) to.view.setUint8(target + i, view.getUint8(at + i));
+}
+
+/** A new buffer for entries. */
+export function entriesOf(size: number): Entries {
+  const bytes = Buffer.allocUnsafeSlow(size);
+  return { bytes, view: viewOf(bytes) };
 }
 
 /** Size of the entry that begins at `at`. */

@@ -7,10 +7,11 @@ import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
 import { CorruptError } from '../backend.ts';
 import { tryUnlink } from '../files.ts';
-import { moveBytes } from '../index/tree.ts';
 import {
   commonKeyBytes,
   compareKeys,
+  copyFrom,
+  entriesOf,
   entryBytes,
   type IndexEntry,
   keyInEntry,
@@ -139,27 +140,18 @@ export class RowSort {
   #merge(take: (entry: RowRun, isSameKey: boolean) => void): void {
     const runs = this.#runs.filter((run) => run.next());
     const common = commonKeyBytes(runs);
-    /** The runs that are not at their end, sorted by their current entries. */
-    const heads: Head[] = [];
-    for (const run of runs) place(heads, { run, start: keyStart(run, common) }, 0, common);
+    const tournament = new Tournament(runs, common);
     const former = new FormerKey(common);
-    for (let head = heads[0]; head !== undefined; head = heads[0]) {
-      const { run } = head;
-      take(run, former.isLike(run));
-      if (!run.next()) heads.shift();
-      else {
-        head.start = keyStart(run, common);
-        if (heads.length > 1 && !isBefore(head, heads[1] as Head, common)) place(heads, head, 1, common);
-      }
-    }
+    for (let run = tournament.first; run !== undefined; run = tournament.next()) take(run, former.isLike(run));
   }
 }
 
 /** The key of the entry that was passed on last. */
 class FormerKey {
   readonly #common: number;
-  #bytes = Buffer.alloc(256);
-  #length = -1;
+  /** The entry up to the end of its key. */
+  #entry = entriesOf(256);
+  #isEmpty = true;
 
   /** @param common  number of bytes that are the same in all keys */
   constructor(common: number) {
@@ -167,55 +159,68 @@ class FormerKey {
   }
 
   /** Whether the run is at the same key. Remembers it for the next call. */
-  isLike({ bytes: from, view, at }: RowRun): boolean {
-    const length = view.getUint32(at, true);
-    const key = at + keyInEntry;
-    let isSame = length === this.#length;
-    if (this.#bytes.length < length) this.#bytes = Buffer.alloc(length * 2);
-    const bytes = this.#bytes;
-    for (let i = this.#common; i < length; i++) {
-      const byte = from[key + i] as number;
-      if (isSame && bytes[i] === byte) continue;
-      isSame = false;
-      bytes[i] = byte;
-    }
-    this.#length = length;
-    return isSame;
+  isLike(run: RowRun): boolean {
+    const { at } = run;
+    if (!this.#isEmpty && compareKeys(this.#entry, 0, run, at, this.#common) === 0) return true;
+    const size = keyInEntry + run.view.getUint32(at, true);
+    if (this.#entry.bytes.length < size) this.#entry = entriesOf(size * 2);
+    copyFrom(run, at, this.#entry, 0, size);
+    this.#isEmpty = false;
+    return false;
   }
 }
 
-interface Head {
-  readonly run: RowRun;
-  /** Its current key: see `keyStart`. */
-  start: number;
-}
+/** Finds the run with the first entry, with one comparison for each doubling of their number. */
+class Tournament {
+  readonly #runs: readonly RowRun[];
+  readonly #common: number;
+  /** The current key of each run (see `keyStart`); Infinity at its end. */
+  readonly #starts: Float64Array;
+  /** A binary tree of the runs' numbers, with its root at 1. Each node has the earlier one of its children. */
+  readonly #tree: Int32Array;
 
-function isBefore(a: Head, b: Head, common: number): boolean {
-  if (a.start !== b.start) return a.start < b.start;
-  const [x, y] = [a.run, b.run];
-  const compared =
-    compareKeys(x, x.at, y, y.at, common) || mainOf(y.view, y.at) - mainOf(x.view, x.at) || subOf(y.view, y.at) - subOf(x.view, x.at);
-  return compared < 0;
-}
+  /** @param runs  each at its first entry. @param common  number of bytes that are the same in all keys */
+  constructor(runs: readonly RowRun[], common: number) {
+    this.#runs = runs;
+    this.#common = common;
+    this.#starts = Float64Array.from(runs, (run) => keyStart(run, common));
+    this.#tree = Int32Array.from({ length: 2 * runs.length }, (_, node) => node - runs.length);
+    for (let node = runs.length - 1; node > 0; node--) this.#play(node);
+  }
 
-/**
- * Puts a head at its place behind the first `from` ones, which are not after it. If `from` is 1, it is
- * the first one now.
- */
-function place(heads: Head[], head: Head, from: number, common: number): void {
-  let lo = from;
-  let hi = heads.length;
-  while (lo < hi) {
-    const mid = (lo + hi) >>> 1;
-    if (isBefore(heads[mid] as Head, head, common)) lo = mid + 1;
-    else hi = mid;
+  /** Undefined when all runs are at their end. */
+  get first(): RowRun | undefined {
+    const number = this.#tree[1] ?? 0;
+    return this.#starts[number] === Infinity ? undefined : this.#runs[number];
   }
-  if (from === 0) {
-    heads.splice(lo, 0, head);
-    return;
+
+  /** Moves the first run to its next entry. @returns the run that is first then */
+  next(): RowRun | undefined {
+    const number = this.#tree[1] as number;
+    const run = this.#runs[number] as RowRun;
+    this.#starts[number] = run.next() ? keyStart(run, this.#common) : Infinity;
+    for (let node = (number + this.#runs.length) >>> 1; node > 0; node >>>= 1) this.#play(node);
+    return this.first;
   }
-  for (let i = 1; i < lo; i++) heads[i - 1] = heads[i] as Head;
-  heads[lo - 1] = head;
+
+  #play(node: number): void {
+    const a = this.#tree[2 * node] as number;
+    const b = this.#tree[2 * node + 1] as number;
+    this.#tree[node] = this.#isBefore(a, b) ? a : b;
+  }
+
+  #isBefore(a: number, b: number): boolean {
+    const aStart = this.#starts[a] as number;
+    const bStart = this.#starts[b] as number;
+    if (aStart !== bStart || aStart === Infinity) return aStart < bStart;
+    const x = this.#runs[a] as RowRun;
+    const y = this.#runs[b] as RowRun;
+    const compared =
+      compareKeys(x, x.at, y, y.at, this.#common) ||
+      mainOf(y.view, y.at) - mainOf(x.view, x.at) ||
+      subOf(y.view, y.at) - subOf(x.view, x.at);
+    return compared < 0;
+  }
 }
 
 interface Block {
@@ -231,21 +236,21 @@ function writeSorted({ disk, dir, prefix = 'index-sort' }: RowSortPlace, number:
   const blocks: Block[] = [];
   try {
     let offset = 0;
-    let out = Buffer.allocUnsafeSlow(blockBytes);
+    let out = entriesOf(blockBytes);
     let used = 0;
     const end = (): void => {
-      const bytes = out.subarray(0, used);
+      const bytes = out.bytes.subarray(0, used);
       file.write(bytes, offset);
       blocks.push({ offset, bytes: used, crc: crc32(bytes) });
       offset += used;
       used = 0;
     };
     while (batch.next()) {
-      const { bytes, view, at } = batch;
+      const { view, at } = batch;
       const size = entryBytes(view, at);
-      if (used > 0 && used + size > out.length) end();
-      if (size > out.length) out = Buffer.allocUnsafeSlow(size);
-      moveBytes(bytes, at, out, used, size);
+      if (used > 0 && used + size > out.bytes.length) end();
+      if (size > out.bytes.length) out = entriesOf(size);
+      copyFrom(batch, at, out, used, size);
       used += size;
     }
     end();
