@@ -35,6 +35,12 @@ export interface Disk {
   thread(name: string, urgent?: boolean): DiskThread;
 }
 
+/**
+ * Size of a store from which a transfer or a new index keeps its segments out of the system's page
+ * cache. The rows of a smaller store are probably there already, and are worth having there.
+ */
+export const uncachedBytesMin = 1024 * 1024 * 1024;
+
 export interface OpenOptions {
   readonly write: boolean;
   readonly create?: boolean;
@@ -59,6 +65,11 @@ export interface DiskFile {
    * only at the end of the file.
    */
   read(into: Uint8Array, position: number): number;
+  /**
+   * Returns a `read` for one pass from the beginning to the end, while the file does not change. It
+   * keeps the file out of the system's page cache.
+   */
+  onePass?(): DiskFile['read'];
   /** Writes all of `bytes` at `position`. Not durable until a sync. */
   write(bytes: Uint8Array, position: number): void;
   truncate(bytes: number): void;

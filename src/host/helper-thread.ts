@@ -1,5 +1,5 @@
 /**
- * A second thread for a worker that does one long job without ever returning to its event loop. The
+ * Another thread for a worker that does one long job without ever returning to its event loop. The
  * worker posts jobs to its helper, and later waits for the answers, which come in the same order.
  * The member's main thread starts the helper and sees whether it ends.
  */

@@ -7,7 +7,7 @@ import { quickSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
 import { tryLock } from './file-lock.ts';
 import type { FileOwner } from './file-owner.ts';
 import { makeDirectory } from './make-directory.ts';
-import { openUncached } from './uncached-io.ts';
+import { openUncached, UncachedAhead } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
@@ -165,6 +165,15 @@ class RealFile implements ThreadFile {
     } catch (error) {
       throw diskError('read', this.path, error);
     }
+  }
+
+  onePass(): DiskFile['read'] {
+    const ahead = new UncachedAhead();
+    return (into, position) => {
+      this.#open();
+      const n = ahead.read(this.uncachedFd(), into, position);
+      return n === into.length ? n : n + this.read(into.subarray(n), position + n);
+    };
   }
 
   write(bytes: Uint8Array, position: number): void {

@@ -14,7 +14,7 @@ export interface StoreBuildJob {
   readonly helper?: HelperSeat;
 }
 
-/** A line for the log, a wish for a second thread, or the end of the job. */
+/** A line for the log, a wish for another thread, or the end of the job. */
 export type StoreBuildAnswer =
   | { readonly level?: undefined; readonly helper: HelperSeat }
   | { readonly level: 'info' | 'warn' | 'error'; readonly message: string; readonly fields: LogFields | undefined }
@@ -29,27 +29,27 @@ function run(job: StoreBuildJob, log?: Log): Promise<void> {
   return new Promise((resolve, reject) => {
     const worker = startWorker('build-store', { workerData: job });
     worker.unref();
-    let helper: Worker | undefined;
+    const helpers: (Worker | undefined)[] = [];
     worker.on('message', (answer: StoreBuildAnswer) => {
       if (answer.level !== undefined) {
         log?.[answer.level](answer.message, answer.fields);
         return;
       }
       if (answer.helper !== undefined) {
-        helper = startHelper(job, answer.helper);
+        helpers.push(startHelper(job, answer.helper));
         return;
       }
       if (answer.error === undefined) resolve();
       else reject(new StoreBuildError(`${what}: ${answer.error}`));
       void worker.terminate();
-      void helper?.terminate();
+      for (const helper of helpers) void helper?.terminate();
     });
     worker.once('error', (error) => reject(new StoreBuildError(`${what}: ${error.message}`, { cause: error })));
     worker.once('exit', () => reject(new StoreBuildError(`${what}: the builder ended before its job`)));
   });
 }
 
-/** Starts a second thread for a job. If that fails, the first one does the work alone. */
+/** Starts another thread for a job. If that fails, the first one does its work. */
 function startHelper(job: StoreBuildJob, helper: HelperSeat): Worker | undefined {
   const ended = (): void => helperEnded(helper);
   try {

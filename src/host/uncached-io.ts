@@ -54,6 +54,38 @@ export class UncachedIo {
   }
 }
 
+/** Reads a file in large pieces, and hands out small ones. */
+export class UncachedAhead {
+  readonly #memory = alignedMemory();
+  /** The part of the file that is in the memory. */
+  #from = 0;
+  #to = 0;
+
+  /** @returns the number of leading bytes that it has read */
+  read(fd: number | undefined, into: Uint8Array, position: number): number {
+    const memory = this.#memory;
+    if (fd === undefined || memory === null) return 0;
+    let at = position;
+    for (const end = position + into.length; at < end;) {
+      if (at < this.#from || at >= this.#to) this.#fill(fd, memory, at - (at % blockBytes));
+      const to = Math.min(end, this.#to);
+      if (to <= at) break;
+      into.set(memory.subarray(at - this.#from, to - this.#from), at - position);
+      at = to;
+    }
+    return at - position;
+  }
+
+  #fill(fd: number, memory: Uint8Array, from: number): void {
+    this.#from = this.#to = from;
+    try {
+      this.#to += fs.readSync(fd, memory, 0, memory.length, from);
+    } catch {
+      // The caller reads the usual way.
+    }
+  }
+}
+
 /**
  * A resizable buffer gets whole pages from the system, so it begins at one. The memory of WebAssembly
  * does too, but V8 reserves 10 GB of addresses for it, which the member would lack under `ulimit -v`.

@@ -2,7 +2,7 @@
  * Converts a bbolt file to a store's directory in a separate thread, so that raft can continue to
  * write its log (D-8). If it is interrupted, the next start deletes the incomplete directory. For a
  * member that starts, the thread can also build a store's missing index; for one that has received a
- * store, it completes the index. It ends after one job. A second thread with the same code helps it to
+ * store, it completes the index. It ends after one job. Other threads with the same code help it to
  * read a long log.
  */
 import { buildStore } from '../store/bbolt/build-store.ts';

@@ -24,12 +24,6 @@ export const storeTaken = 'taken';
 /** Longest JSON text, in bytes: the names of a hundred thousand files. */
 export const jsonBytesMax = 8 * 1024 * 1024;
 
-/**
- * Size of a transfer from which both members keep its segments out of the system's page cache. The
- * rows of a smaller store are probably there already, and are worth having there.
- */
-export const uncachedBytesMin = 1024 * 1024 * 1024;
-
 /** The answer to GET. */
 export interface HeldFiles {
   /** The newest format of segments that the member reads. */

@@ -1,6 +1,6 @@
 /** Reads a delivery of store files (format: `store-format.ts`) and passes them on to the inbox. */
 import { MessageCodec } from '../../api/gen/raftpb.ts';
-import { DiskError } from '../../base/disk.ts';
+import { DiskError, uncachedBytesMin } from '../../base/disk.ts';
 import { type Message, MessageType } from '../../raft/types.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
 import { isIndexFile } from '../../store/revlog/index-files.ts';
@@ -8,7 +8,7 @@ import { RecordCheck } from '../../store/revlog/record-check.ts';
 import type { HttpRequest } from '../../wire/http.ts';
 import { BodyParts } from './body-parts.ts';
 import type { IncomingFile } from './incoming-file.ts';
-import { jsonBytesMax, parseAnnouncement, parseFileHead, uncachedBytesMin } from './store-format.ts';
+import { jsonBytesMax, parseAnnouncement, parseFileHead } from './store-format.ts';
 import type { Delivery, StoreInbox } from './store-inbox.ts';
 
 /** Longest message before the files, in bytes. It only contains the membership. */

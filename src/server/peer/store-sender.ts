@@ -4,11 +4,11 @@
  * omitted, and so is an index that it does not read.
  */
 import { crc32 } from 'node:zlib';
-import type { DiskFile, DiskThread } from '../../base/disk.ts';
+import { type DiskFile, type DiskThread, uncachedBytesMin } from '../../base/disk.ts';
 import type { Message } from '../../raft/types.ts';
 import type { StoreFile, StoreFiles } from '../../store/backend.ts';
 import { framedMessage } from './snapshot-sender.ts';
-import { framedJson, type HeldFiles, storePath, storeTaken, u32, uncachedBytesMin } from './store-format.ts';
+import { framedJson, type HeldFiles, storePath, storeTaken, u32 } from './store-format.ts';
 import { type Upload, upload, type UploadAnswer, type UploadBody, type UploadDone, type UploadOptions } from './upload.ts';
 
 /**

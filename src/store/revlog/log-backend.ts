@@ -86,8 +86,10 @@ export interface LogBackendOptions extends BackendOptions {
    * damaged log throws an error.
    */
   readonly opensDamaged?: boolean;
-  /** Starts a second thread that helps to read the whole log when the index has to be built anew. */
+  /** Starts a thread that helps to read the whole log when the index has to be built anew. */
   readonly startSegmentHelper?: () => SegmentHelper;
+  /** Replaces the constant of this name. */
+  readonly uncachedBytesMin?: number;
 }
 
 /**

@@ -194,6 +194,8 @@ export class LogFile {
   sum: FileSum | undefined;
   /** Whether a rewrite has replaced it. The file is removed when no snapshot reads it any more. */
   retired = false;
+  /** Replaces the file's `read` during `uncached`. */
+  #pass: DiskFile['read'] | undefined;
 
   constructor(path: string, file: DiskFile, header: SegmentHeader) {
     this.path = path;
@@ -221,7 +223,7 @@ export class LogFile {
    */
   read(into: Uint8Array, position: number): number {
     try {
-      return this.file.read(into, position);
+      return this.#pass?.(into, position) ?? this.file.read(into, position);
     } catch (error) {
       if (!isBadSector(error)) throw error;
     }
@@ -242,6 +244,16 @@ export class LogFile {
   }
   /** The last bad sector that was found. */
   badSector: DiskError | undefined;
+
+  /** Runs a walk over a finished file past the system's page cache. */
+  uncached(walk: () => void): void {
+    this.#pass = this.file.onePass?.();
+    try {
+      walk();
+    } finally {
+      this.#pass = undefined;
+    }
+  }
 
   get first(): number {
     return this.header.first;

@@ -4,6 +4,7 @@
  * lost, and they are reported.
  */
 import { copyBytes } from '../../base/bytes.ts';
+import { uncachedBytesMin } from '../../base/disk.ts';
 import { type BucketName, bucketNames, CorruptError } from '../backend.ts';
 import { bucketNumber } from '../bucket-numbers.ts';
 import { IndexPageError } from '../index/page-format.ts';
@@ -37,7 +38,7 @@ import { RowCopier } from './row-copier.ts';
 import { RowReader } from './row-reader.ts';
 import { nextInReplay, rowBetween, wasCommit } from './salvage.ts';
 import { RevisionSet } from './revision-set.ts';
-import { halfBatchBytes, type SegmentRows } from './segment-rows.ts';
+import { sharedBatchBytes, type SegmentRows } from './segment-rows.ts';
 import { type ReadPart, SharedSegments } from './shared-segments.ts';
 import type { StoreParts } from './store-parts.ts';
 
@@ -192,12 +193,13 @@ export class Replay {
   everything(): void {
     const { log, index, checkpoints, options, disk, dir } = this.#parts;
     const finished = log.files.slice(0, -1);
-    const shared = SharedSegments.begin(finished, options.startSegmentHelper);
-    const load = new IndexLoad(index, { disk, dir, ...(shared === undefined ? {} : { batchBytes: halfBatchBytes }) });
+    const uncached = finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? uncachedBytesMin);
+    const shared = SharedSegments.begin(finished, uncached, options.startSegmentHelper);
+    const load = new IndexLoad(index, { disk, dir, ...(shared === undefined ? {} : { batchBytes: sharedBatchBytes }) });
     const killed = new RevisionSet();
     this.#building = { load, killed, copier: RowCopier.make(), row: new RowReader() };
     try {
-      this.#readFinished(finished, shared);
+      this.#readFinished(finished, uncached, shared);
       resetRows(log.tail);
       this.#readTail(log.tail, headerRecordBytes);
       const rows = log.files.reduce((sum, file) => sum + file.rows, 0);
@@ -217,11 +219,13 @@ export class Replay {
     checkpoints.bytesSince = checkpointBytesTimes * options.checkpointBytes;
   }
 
-  #readFinished(files: readonly LogFile[], shared: SharedSegments | undefined): void {
+  #readFinished(files: readonly LogFile[], uncached: boolean, shared: SharedSegments | undefined): void {
     for (const [i, file] of files.entries()) {
       const rows = shared?.rowsOf(i);
       const from = rows === undefined ? headerRecordBytes : this.#takeRows(file, rows);
-      this.#read(file, from, file.end, false, true);
+      const walk = (): void => this.#read(file, from, file.end, false, true);
+      if (uncached && from < file.end) file.uncached(walk);
+      else walk();
       if (!file.original) this.#markFooterDead(file);
       this.#tell({ files: i + 1, of: files.length + 1 });
     }
@@ -231,7 +235,7 @@ export class Replay {
     if (lost.length > 0) this.#readRowsAgain(lost);
   }
 
-  /** Reads the part of a second thread that has ended. All but the rows was already taken. */
+  /** Reads the part of another thread that has ended. All but the rows was already taken. */
   #readRowsAgain(parts: readonly ReadPart[]): void {
     const { options, dir } = this.#parts;
     options.log.warn('the thread that helped to read the revision log has ended; reading its part again', {
@@ -247,7 +251,7 @@ export class Replay {
     Object.assign(this.#last, last);
   }
 
-  /** Takes what a second thread has read of a file, except for the rows. @returns where to read on */
+  /** Takes what another thread has read of a file, except for the rows. @returns where to read on */
   #takeRows(file: LogFile, { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentRows): number {
     const { state } = this.#parts;
     const b = Buffer.from(others.buffer, others.byteOffset, others.length);

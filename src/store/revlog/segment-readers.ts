@@ -91,6 +91,13 @@ class SegmentReader implements DiskFile {
     return this.#use('read').read(into, position);
   }
 
+  onePass(): DiskFile['read'] {
+    const file = this.#use('read');
+    const pass = file.onePass?.();
+    // The descriptor may be closed in the middle of the pass.
+    return (into, position) => (pass !== undefined && this.#file === file ? pass(into, position) : this.read(into, position));
+  }
+
   /** Closes the descriptor until the next read. */
   rest(): void {
     this.#readers.forget(this);

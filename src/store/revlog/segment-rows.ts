@@ -1,8 +1,7 @@
 /**
- * Reads finished segments for a new index in a second thread, while the first one reads others. The
+ * Reads finished segments for a new index in another thread, while the first one reads others. The
  * rows go to sorted files. All other records, and what is damaged, are left to the first thread.
  */
-import type { Disk } from '../../base/disk.ts';
 import { headerRecordBytes, isRow, type SegmentHeader } from './format.ts';
 import { LogFile, walkRecords } from './log-file.ts';
 import { isReplacing } from './log-state.ts';
@@ -12,14 +11,16 @@ import { RowSort, type RowSortPlace, type SortedFile } from './row-sort.ts';
 
 /** Largest size of the records of one segment that are passed on. The first thread reads what follows. */
 const othersMax = 4 * 1024 * 1024;
-/** Size of the entries in the memory of each of two threads; see `RowSort`. */
-export const halfBatchBytes = 32 * 1024 * 1024;
+/** Size of the entries in the memory of each thread; see `RowSort`. */
+export const sharedBatchBytes = 32 * 1024 * 1024;
 
 export interface SegmentJob {
   readonly path: string;
   readonly header: SegmentHeader;
   /** End of the records. */
   readonly end: number;
+  /** See `uncachedBytesMin`. */
+  readonly uncached: boolean;
 }
 
 /** What a segment contains up to an offset. */
@@ -38,7 +39,7 @@ export interface SegmentRows {
   readonly offsets: readonly number[];
 }
 
-/** The second thread, as the first one sees it. Answers come in the order of the jobs. */
+/** Such a thread, as the first one sees it. Answers come in the order of the jobs. */
 export interface SegmentHelper {
   /** `undefined` asks for the sorted files. */
   post(job: SegmentJob | undefined): void;
@@ -48,22 +49,24 @@ export interface SegmentHelper {
 }
 
 export class SegmentReading {
-  readonly #disk: Disk;
-  readonly #sort: RowSort;
+  readonly #place: RowSortPlace;
+  #sort: RowSort | undefined;
   readonly #copier = RowCopier.make();
 
   constructor(place: RowSortPlace) {
-    this.#disk = place.disk;
-    this.#sort = new RowSort({ batchBytes: halfBatchBytes, prefix: 'index-sort-helper', ...place });
+    this.#place = place;
   }
 
   /** Answers one job. @throws DiskError */
   answer(job: SegmentJob | undefined): SegmentRows | readonly SortedFile[] | undefined {
-    return job === undefined ? this.#sort.toFiles() : this.#read(job);
+    if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
+    // No other thread reads this segment, so the names of the temporary files are unique.
+    this.#sort ??= new RowSort({ batchBytes: sharedBatchBytes, ...this.#place, prefix: `index-sort-from-${job.header.first}` });
+    return this.#read(job, this.#sort);
   }
 
-  #read({ path, header, end }: SegmentJob): SegmentRows {
-    const file = new LogFile(path, this.#disk.open(path, { write: false }), header);
+  #read({ path, header, end, uncached }: SegmentJob, sort: RowSort): SegmentRows {
+    const file = new LogFile(path, this.#place.disk.open(path, { write: false }), header);
     const row = new RowReader();
     const others: Buffer[] = [];
     const offsets: number[] = [];
@@ -88,14 +91,16 @@ export class SegmentReading {
         return;
       }
       const { main, sub, tombstone, version } = row.readRow(b, at, header.first, offset);
-      this.#sort.addRow(row);
+      sort.addRow(row);
       if (firstReplacing === 0 && isReplacing(tombstone, version)) firstReplacing = main;
       rows++;
       lastMain = main;
       lastSub = sub;
     };
+    const walk = (): void => walkRecords(file, headerRecordBytes, end, true, take, (_b, _at, offset) => stopAt(offset), this.#copier);
     try {
-      walkRecords(file, headerRecordBytes, end, true, take, (_b, _at, offset) => stopAt(offset), this.#copier);
+      if (uncached) file.uncached(walk);
+      else walk();
     } finally {
       file.file.close();
     }

@@ -1,6 +1,6 @@
 /**
- * Shares the finished segments with a second thread when the whole log is read: it gets every other
- * one. If it ends before its work, the first thread does everything.
+ * Shares the finished segments with other threads when the whole log is read: they get them in turn.
+ * If one ends before its work, the first thread does that too.
  */
 import type { LogFile } from './log-file.ts';
 import type { SortedFile } from './row-sort.ts';
@@ -8,63 +8,84 @@ import type { SegmentHelper, SegmentRows } from './segment-rows.ts';
 
 /** With fewer finished segments, starting a thread takes longer than it saves. */
 const segmentsMin = 4;
-/** Number of segments by which the second thread may be ahead. What it has read of them is in memory. */
-const aheadMax = 6;
+/** Number of its own segments by which a thread may be ahead. What it has read of them is in memory. */
+const aheadMax = 3;
+/**
+ * Number of threads, the first one included. The system does not read ahead past its page cache, so
+ * some threads wait for the disk then, while others work.
+ */
+const threadCount = { cached: 2, uncached: 4 };
 
-/** The part of a file that the second thread has read. */
+/** The part of a file that another thread has read. */
 export interface ReadPart {
   readonly file: LogFile;
   readonly to: number;
 }
 
+interface Share {
+  readonly helper: SegmentHelper;
+  readonly read: ReadPart[];
+  hasEnded: boolean;
+}
+
 export class SharedSegments {
   readonly #files: readonly LogFile[];
-  readonly #helper: SegmentHelper;
+  readonly #uncached: boolean;
+  readonly #shares: readonly Share[];
   #posted = 0;
-  #hasEnded = false;
-  readonly #read: ReadPart[] = [];
 
   /**
    * @param files  the finished ones, in the order in which they are then asked for
-   * @param start  starts the thread. @returns undefined without one
+   * @param start  starts a thread. @returns undefined without one
    */
-  static begin(files: readonly LogFile[], start: (() => SegmentHelper) | undefined): SharedSegments | undefined {
-    return start === undefined || files.length < segmentsMin ? undefined : new SharedSegments(files, start());
+  static begin(files: readonly LogFile[], uncached: boolean, start: (() => SegmentHelper) | undefined): SharedSegments | undefined {
+    return start === undefined || files.length < segmentsMin ? undefined : new SharedSegments(files, uncached, start);
   }
 
-  private constructor(files: readonly LogFile[], helper: SegmentHelper) {
+  private constructor(files: readonly LogFile[], uncached: boolean, start: () => SegmentHelper) {
     this.#files = files;
-    this.#helper = helper;
+    this.#uncached = uncached;
+    const threads = uncached ? threadCount.uncached : threadCount.cached;
+    this.#shares = Array.from({ length: threads - 1 }, () => ({ helper: start(), read: [], hasEnded: false }));
   }
 
-  /** Waits for what the second thread has read of a file. @returns undefined if the caller has to read it */
+  /** Waits for what another thread has read of a file. @returns undefined if the caller has to read it */
   rowsOf(number: number): SegmentRows | undefined {
-    for (; this.#posted < Math.min(this.#files.length, number + aheadMax); this.#posted++) {
+    const postTo = Math.min(this.#files.length, number + aheadMax * (this.#shares.length + 1));
+    for (; this.#posted < postTo; this.#posted++) {
       const { path, header, end } = this.#files[this.#posted] as LogFile;
-      if (isShared(this.#posted)) this.#helper.post({ path, header, end });
+      this.#shareOf(this.#posted)?.helper.post({ path, header, end, uncached: this.#uncached });
     }
-    if (!isShared(number) || this.#hasEnded) return undefined;
-    const rows = this.#helper.take() as SegmentRows | undefined;
-    if (rows === undefined) this.#hasEnded = true;
-    else this.#read.push({ file: this.#files[number] as LogFile, to: rows.readTo });
+    const share = this.#shareOf(number);
+    if (share === undefined || share.hasEnded) return undefined;
+    const rows = share.helper.take() as SegmentRows | undefined;
+    if (rows === undefined) share.hasEnded = true;
+    else share.read.push({ file: this.#files[number] as LogFile, to: rows.readTo });
     return rows;
   }
 
   /**
-   * Call this after the last file. @returns the files with the rows that the second thread has read;
-   * `lost`: what the caller has to read again, because that thread has ended
+   * Call this after the last file. @returns the files with the rows that other threads have read;
+   * `lost`: what the caller has to read again, because its thread has ended
    */
   finish(): { readonly sorted: readonly SortedFile[]; readonly lost: readonly ReadPart[] } {
-    this.#helper.post(undefined);
-    const sorted = this.#hasEnded ? undefined : (this.#helper.take() as readonly SortedFile[] | undefined);
-    return sorted === undefined ? { sorted: [], lost: this.#read } : { sorted, lost: [] };
+    for (const { helper } of this.#shares) helper.post(undefined);
+    const sorted: SortedFile[] = [];
+    const lost: ReadPart[] = [];
+    for (const { helper, read, hasEnded } of this.#shares) {
+      const files = hasEnded ? undefined : (helper.take() as readonly SortedFile[] | undefined);
+      if (files === undefined) lost.push(...read);
+      else sorted.push(...files);
+    }
+    return { sorted, lost };
   }
 
   close(): void {
-    this.#helper.close();
+    for (const { helper } of this.#shares) helper.close();
   }
-}
 
-function isShared(number: number): boolean {
-  return number % 2 === 1;
+  /** Undefined for a file of the first thread. */
+  #shareOf(number: number): Share | undefined {
+    return this.#shares[(number % (this.#shares.length + 1)) - 1];
+  }
 }

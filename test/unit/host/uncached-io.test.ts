@@ -84,3 +84,21 @@ it.runIf(hasDevice)('reads from the device, also when another file has the name 
   expect(fromDevice() - before).toBeGreaterThanOrEqual(mebibyte);
   expect(opened()).toEqual([]);
 });
+
+it.each([0, 5000, mebibyte, 2 * mebibyte + 4097])(
+  'one pass over %d bytes reads what the file has, also in steps that overlap',
+  (length) => {
+    const path = join(dir, 'passed');
+    const bytes = randomBytes(length);
+    writeFileSync(path, bytes);
+    const file = disk.open(path, { write: false });
+    const read = file.onePass?.();
+    for (const size of [65_536, mebibyte + 3])
+      for (let at = 0; at <= length + size; at += size - 1001) {
+        const into = Buffer.alloc(size);
+        expect(into.subarray(0, read?.(into, at)).equals(bytes.subarray(at, at + size))).toBe(true);
+      }
+    file.close();
+    expect(() => read?.(Buffer.alloc(1), 0)).toThrow(expect.objectContaining({ code: 'EBADF' }));
+  },
+);

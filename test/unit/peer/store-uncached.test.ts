@@ -1,7 +1,6 @@
 // Which files of a store travel past the system's page cache.
 import { expect, it } from 'vitest';
-import type { Disk } from '../../../src/base/disk.ts';
-import { uncachedBytesMin } from '../../../src/server/peer/store-format.ts';
+import { type Disk, uncachedBytesMin } from '../../../src/base/disk.ts';
 import { pageLayout } from '../../../src/store/index/page-format.ts';
 import { Leader, Receiver } from './store-delivery.ts';
 

@@ -1,4 +1,4 @@
-// A second thread reads half of the log when the index is built anew. The index is the same without it, and when it ends too early.
+// Other threads read parts of the log when the index is built anew. The index is the same without them, and when they end too early.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
@@ -68,5 +68,35 @@ it.each([
   const backend = openBackend({ ...smallOptions, disk, dir, clock, log, verify: true, ...helper });
   compare(backend, model, new SeededRandom(1));
   expect(warnings.filter((line) => line.includes('reading its part again'))).toHaveLength(readAgain);
+  await settle(clock, backend.close());
+});
+
+it.each([
+  ['when all read what they get', [Infinity, Infinity, Infinity]],
+  ['when one ends at once, and one later', [0, Infinity, 1]],
+  ['when all end early', [2, 1, 2]],
+])('a large log is read by four threads, past the page cache, and its index is whole %s', async (_name, ends) => {
+  const { clock, disk, model } = await makeLog();
+  const finished = disk
+    .list(dir)
+    .filter((name) => name.endsWith('.seg'))
+    .sort()
+    .slice(0, -1);
+  disk.unlink(`${dir}/index.ckpt`);
+  const passed = new Set<string>();
+  const openFile = disk.open.bind(disk);
+  disk.open = (path, options) => {
+    const file = openFile(path, options);
+    file.onePass = () => (into, position) => {
+      passed.add(path.slice(dir.length + 1));
+      return file.read(into, position);
+    };
+    return file;
+  };
+  const left = [...ends];
+  const backend = open(disk, clock, { uncachedBytesMin: 100_000, startSegmentHelper: () => segmentHelper(disk, left.shift()) });
+  expect(left).toEqual([]);
+  expect([...passed].sort()).toEqual(finished);
+  compare(backend, model, new SeededRandom(1));
   await settle(clock, backend.close());
 });
