@@ -43,6 +43,17 @@ export interface Version extends Revision {
   readonly position: number;
 }
 
+/** A version and its key. */
+export interface KeyVersion {
+  readonly key: Uint8Array;
+  readonly version: Version;
+}
+
+/** A position in the index, which is sorted by key, with the newest version of each key first. */
+export interface VersionPlace extends Revision {
+  readonly key: Uint8Array;
+}
+
 /** A key's newest version, with the fields that the next version depends on. */
 export interface NewestVersion extends Version {
   /**
@@ -198,6 +209,11 @@ export interface Backend {
    * The newest version with `main` ≤ `rev`; undefined if there is none, or if it is a tombstone.
    */
   visible(key: Uint8Array, rev: number): Version | undefined;
+  /**
+   * Adds the versions with `main` ≤ `rev` to `found`, tombstones too. Looks at `max` versions from a
+   * place on; undefined = the first. @returns the place at which to continue; undefined at the end
+   */
+  versionsUpTo(rev: number, place: VersionPlace | undefined, max: number, found: KeyVersion[]): VersionPlace | undefined;
   cursor(range: KeyRange, rev: number, options?: CursorOptions): VersionCursor;
   /** The number of keys that are visible at the newest revision. O(log n). */
   countLatest(range: KeyRange): number;

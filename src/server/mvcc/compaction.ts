@@ -30,6 +30,7 @@ import { databaseSize } from '../../store/logged-defragment.ts';
 import { revisionKey } from '../../store/bbolt/revision-key.ts';
 import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
 import { KvHasher } from './hash.ts';
+import { IndexSweep, sweptVersions } from './index-sweep.ts';
 import { createsKey, rowKeyText } from './key-value.ts';
 import type { ReaderPins } from './reader-pins.ts';
 import { type ReadRow, RowsByKey } from './rows-by-key.ts';
@@ -117,6 +118,8 @@ export class Compaction {
   #hasReadAll = false;
   /** Whether the scan has passed over a damaged row, which only the index can then find. */
   #hasPassedDamage = false;
+  /** Follows the scan, if that has passed over a damaged row. */
+  #sweep: IndexSweep | undefined;
   /** The last row that was read. */
   #main: number;
   /** Up to this revision, each key has at most one version. */
@@ -224,7 +227,7 @@ export class Compaction {
     const { backend, damaged } = this.#options;
     const onCorrupt = (error: CorruptError): void => {
       if (damaged(error) === true) throw new AwaitedRowError(error.message, { cause: error });
-      // A row that no member has stays until a later row of its key replaces it.
+      // A row that no member has stays only while a reader sees it.
       this.#hasPassedDamage = true;
     };
     return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true }));
@@ -288,13 +291,21 @@ export class Compaction {
   #clean(budget: SliceBudget): SliceEnd | undefined {
     const row = this.#changed.first;
     if (row === undefined) {
+      if (this.#hasReadAll) return this.#hasPassedDamage ? this.#sweepIndex(budget) : 'all rows';
       this.#isCleaning = false;
-      return this.#hasReadAll ? 'all rows' : undefined;
+      return undefined;
     }
     this.#keeps(row);
     this.#changed.shift();
     this.#rows++;
     // Each key may need another page from the disk.
+    return budget.isSpent() ? 'out of time' : undefined;
+  }
+
+  #sweepIndex(budget: SliceBudget): SliceEnd | undefined {
+    this.#sweep ??= new IndexSweep(this.#options.backend, this.rev, (key, revision) => this.#kill(key, revision));
+    if (!this.#sweep.step()) return 'all rows';
+    this.#rows += sweptVersions * passedRowShare;
     return budget.isSpent() ? 'out of time' : undefined;
   }
 

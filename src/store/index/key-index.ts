@@ -8,7 +8,7 @@
  */
 import { compareBytes, emptyBytes, equalBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
-import type { BucketName, CursorOptions, KeyRange, NewestVersion, Revision, ShowValue, VersionCursor } from '../backend.ts';
+import type { BucketName, CursorOptions, KeyRange, NewestVersion, Revision, ShowValue, VersionCursor, VersionPlace } from '../backend.ts';
 import { bucketNumber } from '../bucket-numbers.ts';
 import { ForwardCursor, PointCursor } from './cursors.ts';
 import { Levels } from './levels.ts';
@@ -33,11 +33,6 @@ import {
 export interface KeyedVersion {
   readonly key: Uint8Array;
   readonly version: IndexVersion;
-}
-
-/** A position in the index, which is sorted by key, with the newest version of each key first. */
-export interface VersionPlace extends Revision {
-  readonly key: Uint8Array;
 }
 
 /** A version that will be removed. */

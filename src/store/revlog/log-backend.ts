@@ -30,11 +30,12 @@ import type {
   StoreFiles,
   Version,
   VersionCursor,
+  VersionPlace,
 } from '../backend.ts';
 import { bucketName, bucketNumber } from '../bucket-numbers.ts';
 import { framedBytes, type RowGather } from '../row-gather.ts';
 import type { VersionList } from '../version-list.ts';
-import type { KeyIndex } from '../index/key-index.ts';
+import { firstVersion, type KeyedVersion, type KeyIndex } from '../index/key-index.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
 import { type IndexLostError, IndexPageError } from '../index/page-format.ts';
 import { elementBytes, entryBytes } from './bolt-size.ts';
@@ -228,6 +229,10 @@ export class LogBackend implements Backend {
 
   visible(key: Uint8Array, rev: number): Version | undefined {
     return this.#index.visible(key, rev);
+  }
+
+  versionsUpTo(rev: number, place: VersionPlace | undefined, max: number, found: KeyedVersion[]): VersionPlace | undefined {
+    return this.#index.versionsOf({ from: 0, to: rev }, place ?? firstVersion, max, found);
   }
 
   cursor(range: KeyRange, rev: number, options?: CursorOptions): VersionCursor {

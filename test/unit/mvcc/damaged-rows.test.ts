@@ -1,5 +1,6 @@
 // A row that cannot be read: who asks for it is told so, the member says whether it goes on, and all else goes on as before.
 import { describe, expect, test } from 'vitest';
+import { sweptVersions } from '../../../src/server/mvcc/index-sweep.ts';
 import { DamagedRowError, type RangeResult, type ReadError } from '../../../src/server/mvcc/types.ts';
 import { CorruptError, type KeyRange, type RowScan, type ScanOptions } from '../../../src/store/backend.ts';
 import { bytes, decodeKv, eventText, everything, Harness, keyRange, query, rangeText, watchOptions } from './harness.ts';
@@ -30,7 +31,7 @@ function setUp({ goesOn, ...options }: { readonly goesOn?: boolean; readonly has
       next() {
         for (;;) {
           const row = inner.next();
-          if (row === undefined || row.tombstone || decodeKv(row.value).value !== damage.value) return row;
+          if (row === undefined || decodeKv(row.value)[row.tombstone ? 'key' : 'value'] !== damage.value) return row;
           if (onCorrupt === undefined) throw error();
           onCorrupt(error());
         }
@@ -144,6 +145,26 @@ describe.each([
     h.compact(h.store.currentRev);
     expect(h.backend.rowCount).toBe(steps.includes('put') ? 2 : 1);
     expect(rangeText(h.range(everything))).toHaveLength(h.backend.rowCount);
+  });
+
+  test.each(['left', 'written', 'written after the revision', 'compacted'])('when it is a tombstone, and its key was %s', (then) => {
+    const { h } = setUp({ hashedKeysMax });
+    // The versions of the key lie in two steps of the walk through the index.
+    for (let i = 0; i < sweptVersions - 1; i++) h.put(`a${i}`, '1');
+    h.put('bad', 'old');
+    h.delete('bad');
+    if (then === 'written') h.put('bad', 'new');
+    if (then === 'compacted') {
+      h.compact(h.store.currentRev);
+      expect(h.backend.latest(bytes('bad'))?.tombstone).toBe(true);
+    }
+    h.put('c', '1');
+    const rev = h.store.currentRev;
+    if (then === 'written after the revision') h.put('bad', 'new');
+    const before = rangeText(h.range(everything));
+    h.compact(rev);
+    expect(rangeText(h.range(everything))).toEqual(before);
+    expect(h.backend.rowCount).toBe(before.length);
   });
 });
 

@@ -16,12 +16,14 @@ import type {
   BucketName,
   CursorOptions,
   KeyRange,
+  KeyVersion,
   NewestVersion,
   Revision,
   Row,
   RowScan,
   Version,
   VersionCursor,
+  VersionPlace,
   ShowValue,
 } from '../../../src/store/backend.ts';
 
@@ -99,6 +101,18 @@ export class ModelBackend implements Backend {
   visible(key: Uint8Array, rev: number): Version | undefined {
     const entry = this.#byText.get(latin1(key));
     return entry === undefined ? undefined : visibleOf(entry, rev);
+  }
+
+  versionsUpTo(rev: number, place: VersionPlace | undefined, max: number, found: KeyVersion[]): VersionPlace | undefined {
+    const from = place === undefined ? '' : latin1(place.key);
+    const isPassed = (v: ModelRow): boolean => place !== undefined && v.keyText === from && (v.main - place.main || v.sub - place.sub) > 0;
+    let left = max;
+    for (const { key, versions } of this.#keys.slice(this.#lowerBound(from)))
+      for (const version of versions.filter((v) => !isPassed(v)).reverse()) {
+        if (left-- === 0) return { key, main: version.main, sub: version.sub };
+        if (version.main <= rev) found.push({ key, version });
+      }
+    return undefined;
   }
 
   /** With `pauses`, it pauses at every third key that is not visible. */
