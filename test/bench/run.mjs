@@ -88,7 +88,8 @@ for (const [name, workload] of Object.entries(workloads)) {
   for (const field of new Set(kinds.flatMap((k) => runs[k].flatMap((r) => Object.keys(r))))) {
     const cells = kinds.map((k) => spread(runs[k], field));
     if (cells.every((c) => c.text === '-')) continue;
-    const ratio = cells.length === 2 && workload.only === undefined ? `   ratio ${(cells[1].mid / cells[0].mid).toFixed(2)}` : '';
+    const isPair = cells.length === 2 && workload.only === undefined && cells.every(({ text }) => text !== '-');
+    const ratio = isPair ? `   ratio ${(cells[1].mid / cells[0].mid).toFixed(2)}` : '';
     console.log(
       `  ${field.padEnd(18)} ${kinds.flatMap((k, i) => (cells[i].text === '-' ? [] : [`${k} ${cells[i].text}`])).join('   ')}${ratio}`,
     );
