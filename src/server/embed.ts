@@ -12,6 +12,7 @@ import { Client } from '../client/client.ts';
 import { checkOptions, type Known } from '../client/known-options.ts';
 import { MemoryDisk } from '../base/memory-disk.ts';
 import { type Log, silentLog } from '../base/log.ts';
+import { spareAddresses } from '../host/address-space.ts';
 import { openAuditFile } from '../host/audit-file.ts';
 import { createLog, type HostLog, type LogLevel, openSink, type Sink } from '../host/log.ts';
 import { PasswordWorker } from '../host/password-worker.ts';
@@ -128,6 +129,7 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
   if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
     throw new Error('auto-tls keeps its certificate in a data directory: give one');
 
+  spareAddresses();
   const clock = new RealClock();
   const random = new RealRandom();
   const disk = options.dataDir === undefined ? new MemoryDisk(clock) : new RealDisk({ unsafeNoFsync: config.unsafeNoFsync });

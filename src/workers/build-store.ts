@@ -12,6 +12,7 @@ import { removeDamagedIndex } from '../store/revlog/index-copy.ts';
 import { defaultBackendOptions, openBackend } from '../store/revlog/log-backend.ts';
 import { parentPort, workerData } from 'node:worker_threads';
 import { type Log, silentLog } from '../base/log.ts';
+import { spareAddresses } from '../host/address-space.ts';
 import { lowerPriority } from '../host/low-priority.ts';
 import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/real-disk.ts';
@@ -61,6 +62,7 @@ function help(seat: HelperSeat, dir: string): void {
 }
 
 const job = workerData as StoreBuildJob;
+spareAddresses();
 // A member that only lacks the index has nothing else to do meanwhile.
 if (job.from !== undefined) lowerPriority(niceness);
 if (job.helper !== undefined) help(job.helper, job.to);

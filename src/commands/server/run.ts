@@ -1,4 +1,5 @@
 /** The process of a member: `tsetcd server`, or the program called as `etcd`. */
+import { spareAddresses } from '../../host/address-space.ts';
 import { openAuditFile } from '../../host/audit-file.ts';
 import { fileText } from '../../base/file-text.ts';
 import { errnoText } from '../../base/errno-text.ts';
@@ -78,6 +79,7 @@ export async function runServer(program: string, argv: readonly string[], env: N
   }
   const trim = keepMallocSmall();
   const { config: described } = config;
+  spareAddresses();
   const disk = new RealDisk({ unsafeNoFsync: described.unsafeNoFsync });
   tellDataDir(described.dataDir, disk, log);
 

@@ -1,4 +1,5 @@
 /** The offline tools and everything they need, loaded only when one of them runs. */
+import { spareAddresses } from '../../host/address-space.ts';
 import { FileOwner } from '../../host/file-owner.ts';
 import { createLog, openSink, type Sink } from '../../host/log.ts';
 import { RealClock } from '../../host/real-clock.ts';
@@ -17,6 +18,7 @@ let standardError: Sink | undefined;
  * @param dataDir  its owner also gets what root creates; empty: the owner of each parent directory
  */
 export function realTool(lockTimeoutMs: number, progress?: (done: Progress) => void, dataDir?: string): Tool {
+  spareAddresses();
   const sinks = [(standardError ??= openSink('stderr'))];
   const log = (level: 'info' | 'warn'): ReturnType<typeof createLog> => createLog({ level, format: 'console', wholeSeconds: true, sinks });
   const clock = new RealClock();

@@ -4,6 +4,7 @@
  * same memory.
  */
 import { makeCrc32cTables } from '../../base/crc32c.ts';
+import { webAssembly } from '../../base/web-assembly.ts';
 import type { RowGather } from '../row-gather.ts';
 import { rowCopyWasm } from './row-copy-wasm.ts';
 
@@ -45,11 +46,11 @@ export class RowCopier {
   #rows = 0;
 
   /**
-   * Undefined without WebAssembly, or if the 8 GB of address space that V8 reserves for its memory
+   * Undefined without WebAssembly, or if the 10 GiB of address space that V8 reserves for its memory
    * are not available (`ulimit -v`).
    */
   static make(): RowCopier | undefined {
-    const assembly = (globalThis as { readonly WebAssembly?: Assembly }).WebAssembly;
+    const assembly = webAssembly() as Assembly | undefined;
     try {
       return assembly === undefined ? undefined : new RowCopier(assembly);
     } catch {
