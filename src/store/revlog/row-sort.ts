@@ -104,10 +104,10 @@ export class RowSort {
    */
   toFiles(): readonly SortedFile[] | undefined {
     if (!this.#batch.isEmpty) this.#endPart();
-    const files = this.#runs.flatMap((run) => (run instanceof FileRun ? [run.sorted] : []));
+    const files = this.#runs.filter((run) => run instanceof FileRun);
     if (files.length < this.#runs.length) return undefined;
     this.#runs.length = 0;
-    return files;
+    return files.map((run) => run.handOver());
   }
 
   /** Adds the entries in files that another sort has written. The files are removed in the end. */
@@ -305,6 +305,12 @@ class FileRun implements RowRun {
     this.bytes = b;
     this.view = viewOf(b);
     this.#next = 0;
+  }
+
+  /** Closes the file without removing it. */
+  handOver(): SortedFile {
+    this.#file.close();
+    return this.sorted;
   }
 
   close(): void {
