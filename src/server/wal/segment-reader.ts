@@ -18,6 +18,7 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { DiskFile } from '../../base/disk.ts';
+import { checksumCopier } from '../../store/revlog/row-copier.ts';
 import { WalError } from './errors.ts';
 import { frameBytes, paddingOf, RecordType, sectorBytes } from './format.ts';
 
@@ -26,6 +27,9 @@ import { frameBytes, paddingOf, RecordType, sectorBytes } from './format.ts';
  * larger.
  */
 const windowBytes = 1 << 20;
+
+/** From this size on, a record's checksum is computed faster by WebAssembly, although it has to be copied. */
+const copiedBytesMin = 256;
 
 let zeros: Uint8Array | undefined;
 
@@ -127,7 +131,9 @@ export class SegmentReader {
     // A crc record contains the running checksum. Without a previous segment, it sets the initial
     // value.
     if (type === RecordType.crc) return from === to && (this.crc === 0 || this.crc === crc);
-    return crc32c(this.crc, body, from, to) === crc;
+    // A short log is not worth starting WebAssembly.
+    const copier = to - from >= copiedBytesMin && this.offset >= windowBytes ? checksumCopier() : undefined;
+    return (copier?.crcOf(this.crc, body, from, to) ?? crc32c(this.crc, body, from, to)) === crc;
   }
 
   /** Finds out what happened to a record whose length or checksum is wrong. */

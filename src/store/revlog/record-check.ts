@@ -1,16 +1,13 @@
 /** Checks the records of a segment that arrives in chunks of any length. */
 import { crc32c } from '../../base/crc32c.ts';
 import { recordHeader, recordTypeMax } from './format.ts';
-import { copierInputBytes, RowCopier } from './row-copier.ts';
-
-/** Undefined where there is no WebAssembly. All checks use the same memory, one after the other. */
-let copier: RowCopier | undefined;
-let isCopierMade = false;
+import { checksumCopier, copierInputBytes } from './row-copier.ts';
 
 /** Number of leading bytes that a record's checksum does not cover: the checksum itself. */
 const crcBytes = 4;
 
 export class RecordCheck {
+  readonly #copier = checksumCopier();
   readonly #head = Buffer.alloc(recordHeader);
   #headBytes = 0;
   /** Number of bytes of the current record that follow its header. */
@@ -20,11 +17,6 @@ export class RecordCheck {
   /** Where the current record begins. It does not move past a damaged one. */
   offset = 0;
 
-  constructor() {
-    if (!isCopierMade) copier = RowCopier.make();
-    isCopierMade = true;
-  }
-
   /** Whether all records are intact, and the last one ends with the last byte. */
   get isWhole(): boolean {
     return !this.#isDamaged && this.#headBytes === 0;
@@ -33,7 +25,7 @@ export class RecordCheck {
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; at += copierInputBytes) {
       const part = chunk.subarray(at, at + copierInputBytes);
-      copier?.input.set(part);
+      this.#copier?.input.set(part);
       this.#check(part);
     }
   }
@@ -47,7 +39,7 @@ export class RecordCheck {
         this.#begin();
       } else {
         const end = Math.min(part.length, at + this.#missing);
-        this.#crc = copier?.inputCrc(at, end, this.#crc) ?? crc32c(this.#crc, part, at, end);
+        this.#crc = this.#copier?.inputCrc(at, end, this.#crc) ?? crc32c(this.#crc, part, at, end);
         this.#missing -= end - at;
         at = end;
       }

@@ -86,6 +86,17 @@ export class RowCopier {
     return this.#crc(inputAt + from, inputAt + to, seed) >>> 0;
   }
 
+  /** Like `crc32c` of the base room. Overwrites the input. */
+  crcOf(seed: number, bytes: Uint8Array, from: number, to: number): number {
+    let crc = seed;
+    for (let at = from; at < to; at += copierInputBytes) {
+      const part = bytes.subarray(at, Math.min(to, at + copierInputBytes));
+      this.input.set(part);
+      crc = this.inputCrc(0, part.length, crc);
+    }
+    return crc;
+  }
+
   /** Number of bytes in the output that were not passed on yet. */
   get pending(): number {
     return this.#to - outputAt;
@@ -98,4 +109,11 @@ export class RowCopier {
     this.#to = outputAt;
     this.#rows = 0;
   }
+}
+
+let shared: { readonly copier: RowCopier | undefined } | undefined;
+
+/** One copier for all who only compute checksums, and leave nothing in its input. Undefined like `RowCopier.make`. */
+export function checksumCopier(): RowCopier | undefined {
+  return (shared ??= { copier: RowCopier.make() }).copier;
 }

@@ -80,3 +80,27 @@ describe('zeros behind the last record', () => {
     }
   });
 });
+
+it('long records behind the first megabyte are checked to their last byte', () => {
+  const w = new RecordWriter(2 * megabyte);
+  const ends: number[] = [];
+  w.crcRecord();
+  for (const bytes of [megabyte, 255, 256, 65_536, 65_537, 200_001]) {
+    w.record(1, Buffer.alloc(bytes, 'some text'));
+    ends.push(w.bytes.subarray(0, w.length).findLastIndex((byte) => byte !== 0));
+  }
+  const soundRecords = (changedAt?: number): number => {
+    const m = machine();
+    const content = Buffer.from(w.bytes.subarray(0, w.length));
+    if (changedAt !== undefined) content[changedAt] = 1;
+    putFile(m, '/data/segment', content);
+    const reader = new SegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast: false });
+    const readAll = (): void => {
+      while (reader.next() === 'record');
+    };
+    if (changedAt === undefined) readAll();
+    else expect(readAll).toThrow('crc mismatch');
+    return reader.count;
+  };
+  expect([...ends, undefined].map((at) => soundRecords(at))).toEqual([1, 2, 3, 4, 5, 6, 7]);
+});
