@@ -5,6 +5,9 @@ import { checksumCopier, copierInputBytes } from './row-copier.ts';
 
 /** Number of leading bytes that a record's checksum does not cover: the checksum itself. */
 const crcBytes = 4;
+const typeAt = 8;
+
+const isPossible = (length: number, type: number): boolean => length >= recordHeader && type > 0 && type <= recordTypeMax;
 
 export class RecordCheck {
   readonly #copier = checksumCopier();
@@ -33,6 +36,7 @@ export class RecordCheck {
   /** Creates no object for a record, since a store has millions. The copier's input has the same bytes. */
   #check(part: Uint8Array): void {
     for (let at = 0; at < part.length && !this.#isDamaged;) {
+      if (this.#headBytes === 0) at = this.#passSound(at, part.length);
       if (this.#headBytes < recordHeader) {
         while (this.#headBytes < recordHeader && at < part.length) this.#head[this.#headBytes++] = part[at++] as number;
         if (this.#headBytes < recordHeader) return;
@@ -47,10 +51,25 @@ export class RecordCheck {
     }
   }
 
+  /** Passes over the intact records that are completely in the copier's input. @returns where they end */
+  #passSound(from: number, to: number): number {
+    const copier = this.#copier;
+    if (copier === undefined) return from;
+    const { inputView } = copier;
+    let at = from;
+    while (at + recordHeader <= to) {
+      const length = inputView.getUint32(at + crcBytes, true);
+      if (at + length > to || !isPossible(length, inputView.getUint8(at + typeAt))) break;
+      if (copier.inputCrc(at + crcBytes, at + length) !== inputView.getUint32(at, true)) break;
+      at += length;
+    }
+    this.offset += at - from;
+    return at;
+  }
+
   #begin(): void {
     const length = this.#head.readUInt32LE(crcBytes);
-    const type = this.#head[8] as number;
-    this.#isDamaged = length < recordHeader || type === 0 || type > recordTypeMax;
+    this.#isDamaged = !isPossible(length, this.#head[typeAt] as number);
     this.#missing = length - recordHeader;
     this.#crc = crc32c(0, this.#head, crcBytes);
   }

@@ -38,6 +38,7 @@ const two32 = 4294967296;
 export class RowCopier {
   /** The caller fills this with bytes of a file, and then copies rows from it. */
   readonly input: Buffer<ArrayBuffer>;
+  readonly inputView: DataView;
   readonly #memory: Buffer<ArrayBuffer>;
   readonly #copyRow: Exports['copyRow'];
   readonly #crc: Exports['crc'];
@@ -64,6 +65,7 @@ export class RowCopier {
     this.#crc = crc;
     this.#memory = Buffer.from(memory.buffer);
     this.input = this.#memory.subarray(inputAt, outputAt);
+    this.inputView = new DataView(memory.buffer, inputAt, copierInputBytes);
     new Int32Array(memory.buffer, 0, tableCount * 256).set(makeCrc32cTables(tableCount));
   }
 
