@@ -41,8 +41,8 @@ export function removeDamagedIndex(disk: Disk, dir: string): void {
   if (!step.value) tryUnlink(disk, `${dir}/${checkpointName}`);
 }
 
-/** Largest index that the event loop checks, 1 MiB a turn: about 50 ms, as a thread needs to start. */
-const checkedPagesMax = (64 * 1024 * 1024) / pageBytes;
+/** Largest index that the event loop checks, 1 MiB a turn: about 0.1 s of CPU time, as a thread needs to start and open the store. */
+const checkedPagesMax = (256 * 1024 * 1024) / pageBytes;
 /**
  * Largest part of the log that opening the store adds to the index on the event loop. A sender makes
  * a new checkpoint before half of it (`behindBytesMax`); the rest is for what is written meanwhile.
