@@ -50,7 +50,7 @@ export class BuildWrites {
     while (this.#finished.length > left) {
       const file = this.#finished.shift() as LogFile;
       file.file.sync();
-      file.finished(this.#parts.readers);
+      this.#parts.log.finished(file, this.#parts.readers);
     }
   }
 

@@ -324,7 +324,7 @@ export class Commits {
 
   #durable(commit: CommitState, image: number, sealing: LogFile | undefined, waiting: readonly (() => void)[]): void {
     const { readers, state, log, options, checkpoints, rewrites } = this.#parts;
-    sealing?.finished(readers);
+    if (sealing !== undefined) log.finished(sealing, readers);
     this.#inFlight = false;
     this.#bytesInFlight = 0;
     this.tellCaughtUp();

@@ -17,6 +17,7 @@ import { LogSnapshot } from './log-scan.ts';
 import { copierInputBytes, RowCopier } from './row-copier.ts';
 import { RowlessPlaces } from './rowless-places.ts';
 import { damagedRow, soundRow } from './salvage.ts';
+import type { SegmentReaders } from './segment-readers.ts';
 
 /** Records are collected in chunks of this size; each chunk is one write. */
 const chunkBytes = 256 * 1024;
@@ -24,7 +25,7 @@ const chunkBytes = 256 * 1024;
  * Maximum number of directories of finished segments in memory. Each has up to 0.4 % of a segment's
  * size.
  */
-const directoriesMax = 48;
+export const directoriesMax = 48;
 /** Sufficient for the bytes between two entries of a directory, unless a row is larger. */
 const scratchBytes = 16 * 1024;
 /**
@@ -529,11 +530,19 @@ export class LogStore {
   }
 
   #directoryOf(file: LogFile): ReturnType<LogFile['directory']> {
-    if (!file.hasDirectory) {
-      this.#loaded.push(file);
-      if (this.#loaded.length > directoriesMax) this.#loaded.shift()?.dropDirectory();
-    }
+    if (!file.hasDirectory) this.#countDirectory(file);
     return file.directory();
+  }
+
+  #countDirectory(file: LogFile): void {
+    this.#loaded.push(file);
+    if (this.#loaded.length > directoriesMax) this.#loaded.shift()?.dropDirectory();
+  }
+
+  /** See `LogFile.finished`. The file has its directory in the footer now, so that it need not stay in memory. */
+  finished(file: LogFile, readers: SegmentReaders): void {
+    file.finished(readers);
+    this.#countDirectory(file);
   }
 
   directoryOf(file: LogFile): ReturnType<LogFile['directory']> {

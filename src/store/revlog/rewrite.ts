@@ -274,7 +274,7 @@ class Rewrite {
       return;
     }
     this.#mark(this.#kills.length);
-    this.#out.finished(this.#parts.readers);
+    this.#parts.log.finished(this.#out, this.#parts.readers);
     this.#parts.log.replace(this.#job.files, this.#out);
     this.#parts.checkpoints.holdBack(false);
     this.#resolve(this.#out);

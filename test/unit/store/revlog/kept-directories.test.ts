@@ -1,0 +1,35 @@
+// A store that grows keeps the directories of a limited number of segments in memory.
+import { afterEach, expect, it, vi } from 'vitest';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { LogFile } from '../../../../src/store/revlog/log-file.ts';
+import { directoriesMax } from '../../../../src/store/revlog/log-store.ts';
+import { ManualClock, Model, type Op, compare, drive, kvBytes, open, settle, turns } from './harness.ts';
+
+afterEach(() => vi.restoreAllMocks());
+
+it('also of those that it has written or rewritten itself', async () => {
+  const finished = vi.spyOn(LogFile.prototype, 'finished');
+  const files = (): LogFile[] => finished.mock.contexts as LogFile[];
+  const clock = new ManualClock();
+  const disk = new MemoryDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  const model = new Model();
+  const backend = open(disk, clock, { segmentBytes: 16 * 1024 });
+  const apply = (op: Op): void => {
+    model.apply(op);
+    drive(backend, op, model.index);
+  };
+  for (let i = 0; i < 1600; i++) {
+    const key = Buffer.from(`key/${i % 3 === 0 ? i : 'hot'}`);
+    const main = model.main + 1;
+    apply({ kind: 'write', main, rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1000, i), 0n), lease: 0n }] });
+    if (i === 800) apply({ kind: 'kill', kills: model.compaction(model.main) });
+    if (i % 8 === 0) await turns(clock, 20);
+  }
+  expect(files().length).toBeGreaterThan(1.5 * directoriesMax);
+  expect(files().some((file) => !file.original)).toBe(true);
+  expect(files().filter((file) => file.hasDirectory).length).toBeLessThanOrEqual(directoriesMax);
+  compare(backend, model, new SeededRandom(1));
+  await settle(clock, backend.close());
+});
