@@ -1392,7 +1392,7 @@ function usedBytes(v: DataView, base: number): number {
 }
 
 /** Copies between different buffers. For most cells a loop is faster than a native call. */
-export function moveBytes(from: Buffer, at: number, to: Buffer, target: number, size: number): void {
+function moveBytes(from: Buffer, at: number, to: Buffer, target: number, size: number): void {
   if (size <= 96) for (let i = 0; i < size; i++) to[target + i] = from[at + i] as number;
   else from.copy(to, target, at, at + size);
 }
