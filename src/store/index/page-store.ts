@@ -34,6 +34,8 @@ const sweepMax = 512;
 const movedPagesMax = 256;
 /** The file is truncated only if it has more free slots than this (1 MiB). */
 const freeSlotsKept = 256;
+/** Number of new pages that a checkpoint writes in the order of their allocation. */
+const birthsOrderedMax = 64 * 1024;
 /** Smallest cache: with fewer frames one tree operation could need all of them. */
 const framesMin = 64;
 
@@ -111,6 +113,9 @@ export class PageStore {
   #state = new Uint8Array(0);
   #recent = new Uint8Array(0);
   #stamp = new Uint32Array(0);
+  /** For each frame with a new page: how many pages were allocated before it since the last checkpoint. */
+  #birth = new Uint32Array(0);
+  #births = 0;
   #frames = 0;
   #freeFrames: number[] = [];
   #hand = 0;
@@ -283,6 +288,7 @@ export class PageStore {
     }
     this.#bind(f, id);
     this.#state[f] = dirty;
+    this.#birth[f] = this.#births++;
     this.#dirtyCount++;
     const b = this.chunks[f >> chunkShift] as Buffer;
     const o = (f & (chunkFrames - 1)) * pageBytes;
@@ -320,15 +326,10 @@ export class PageStore {
   beginCheckpoint(): void {
     invariant(this.#checkpoint === undefined, 'one checkpoint at a time');
     this.#moveFromEnd();
-    const frames = new Int32Array(this.#dirtyCount);
-    let n = 0;
-    for (let f = 0; f < this.#frames; f++)
-      if ((this.#state[f] as number) & dirty) {
-        this.#state[f] = pending;
-        frames[n++] = f;
-      }
-    invariant(n === this.#dirtyCount, 'dirty pages are counted', { n, counted: this.#dirtyCount });
+    const frames = this.#dirtyFrames();
+    for (const f of frames) this.#state[f] = pending;
     this.#dirtyCount = 0;
+    this.#births = 0;
     const pageCount = this.#pageCount;
     this.#checkpoint = {
       frames,
@@ -342,6 +343,27 @@ export class PageStore {
     this.#releaseNext = [];
     this.#slotHand = 0;
     this.spill = false;
+  }
+
+  /**
+   * Lists the dirty frames in the order in which to write them. New pages come first, in the order of
+   * their allocation. So the leaves of a merged tree are neighbours in the file, and the system reads
+   * them ahead.
+   */
+  #dirtyFrames(): Int32Array {
+    const frames = new Int32Array(this.#dirtyCount);
+    const byBirth = new Int32Array(Math.min(this.#births, birthsOrderedMax)).fill(-1);
+    let others = frames.length;
+    for (let f = 0; f < this.#frames; f++) {
+      if (((this.#state[f] as number) & dirty) === 0) continue;
+      const birth = this.#birth[f] as number;
+      if (this.#slotOf[this.#pageOf[f] as number] === 0 && byBirth[birth] === -1) byBirth[birth] = f;
+      else frames[--others] = f;
+    }
+    let n = 0;
+    for (const f of byBirth) if (f >= 0) frames[n++] = f;
+    invariant(n === others, 'dirty pages are counted', { n, others, counted: this.#dirtyCount });
+    return frames;
   }
 
   /** Copies up to `pages` pages to staging buffers. Returns false when all are copied. */
@@ -528,6 +550,7 @@ export class PageStore {
     this.#state = new Uint8Array(0);
     this.#recent = new Uint8Array(0);
     this.#stamp = new Uint32Array(0);
+    this.#birth = new Uint32Array(0);
   }
 
   /**
@@ -744,6 +767,7 @@ export class PageStore {
       this.#state = grow(this.#state, new Uint8Array(size));
       this.#recent = grow(this.#recent, new Uint8Array(size));
       this.#stamp = grow(this.#stamp, new Uint32Array(size));
+      this.#birth = grow(this.#birth, new Uint32Array(size));
     }
     if (f >> chunkShift === this.chunks.length) {
       const memory = new ArrayBuffer(chunkFrames * pageBytes);

@@ -51,6 +51,18 @@ function expectPages(store: PageStore, ids: readonly number[]): void {
 }
 
 describe('page store', () => {
+  it('new pages are neighbours in the file, in the order of their allocation', () => {
+    const store = PageStore.create({ disk: makeDisk(), path, cacheBytes: 200 * pageBytes });
+    const old = addPages(store, 100);
+    checkpoint(store);
+    for (const [i, id] of old.entries())
+      if (i % 3 === 0) store.free(id);
+      else fill(store, id, 1);
+    const added = addPages(store, 60);
+    const { slots } = checkpoint(store);
+    expect(added.map((id) => slots[id])).toEqual(added.map((_, i) => 101 + i));
+  });
+
   it('a checkpoint shows one moment, while pages change, go and come', () => {
     const random = new SeededRandom(7);
     const disk = makeDisk();
