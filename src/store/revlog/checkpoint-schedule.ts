@@ -11,6 +11,8 @@ import type { StoreParts } from './store-parts.ts';
  * A large index is written only after the log has grown by up to this many times `checkpointBytes`.
  */
 export const checkpointBytesTimes = 4;
+/** The table of pages has 8 bytes for each, so it adds an eighth to what the log has written. */
+const logBytesPerTableEntry = 64;
 /**
  * The index is also written after a time in which the log has hardly grown, ms, so that a start after
  * a crash has nothing to replay then. `calmBytes` is how much the log may grow, and what is worth a
@@ -80,14 +82,15 @@ export class CheckpointSchedule {
 
   /**
    * Number of log bytes after which the index is written. Random writes change most pages of a
-   * large index, so it is written less often, unless it has several key trees, whose writes change
-   * few pages. The limit determines how much a start after a crash has to replay.
+   * large index, so it is written less often. With several key trees they change few pages, and only
+   * the table of all pages grows with the index. The limit determines how much a start after a crash
+   * has to replay.
    */
   get #bytesMax(): number {
     const { options, pages, index } = this.#parts;
     const { checkpointBytes } = options;
-    if (index.hasRuns) return checkpointBytes;
-    return Math.min(Math.max(checkpointBytes, (pages.livePages * pageBytes) / 2), checkpointBytesTimes * checkpointBytes);
+    const worthBytes = pages.livePages * (index.hasRuns ? logBytesPerTableEntry : pageBytes / 2);
+    return Math.min(Math.max(checkpointBytes, worthBytes), checkpointBytesTimes * checkpointBytes);
   }
 
   /** Called with each commit: begins a checkpoint if one is due or a caller waits. */
