@@ -1,21 +1,34 @@
 /**
  * Tells which keys are certainly not in a tree, so that a search for a new key reads no page of a
- * large tree: a Bloom filter in bitmap pages. All bits of a key are in one page.
+ * large tree: a Bloom filter in bitmap pages. All bits of a key are in one block of 64 bytes, which the
+ * processor reads at once.
+ *
+ * The filter of a large tree has parts, each for a range of keys. A merge adds keys in their order, so
+ * it changes one part at a time, and checkpoints do not write the whole filter again and again.
  *
  * The hash and the choice of bits belong to the format of the index: a change needs another
  * `pageLayout`.
  */
-import { bitmapBits, pageHeader, pageType } from './page-format.ts';
+import { compareBytes } from '../../base/bytes.ts';
+import { inlineKeyMax, pageBytes, pageType } from './page-format.ts';
 import { frameBase, frameChunk, type PageStore } from './page-store.ts';
 
-/** With 10 bits a key and 6 of them set, one search in a hundred finds a key that is not there. */
-const bitsPerKey = 10;
-const bitsSet = 6;
+/** With 12 bits a key and 7 of them set, one search in 240 finds a key that is not there. */
+const bitsPerKey = 12;
+const bitsSet = 7;
+const blockBytes = 64;
+/** The first block of a page has its header, and is not used. */
+const blocksPerPage = pageBytes / blockBytes - 1;
+const keysPerPage = (blocksPerPage * blockBytes * 8) / bitsPerKey;
 
 /** The state of a filter in a checkpoint. */
 export interface FilterState {
-  /** Bitmap pages; 0 for those without any bits. */
+  /** Bitmap pages, equally many for each part; 0 for those without any bits. */
   readonly pages: readonly number[];
+  /** Where each part but the first begins, in base64. */
+  readonly bounds: readonly string[];
+  /** Number of keys that a part is made for. */
+  readonly partKeys: number;
   /** Number of keys that were added. */
   readonly keys: number;
 }
@@ -23,63 +36,195 @@ export interface FilterState {
 export class KeyFilter {
   readonly #store: PageStore;
   readonly #pages: number[];
+  readonly #partKeys: number;
+  readonly #partPages: number;
+  readonly #bounds: string[] = [];
+  /** The bytes of all bounds, and where each one begins and ends in them. */
+  #boundBytes: Buffer;
+  readonly #boundsAt = [0];
   /** Number of keys that were added. */
   keys: number;
 
-  constructor(store: PageStore, state: FilterState) {
+  constructor(store: PageStore, { pages, bounds, partKeys, keys }: FilterState) {
     this.#store = store;
-    this.#pages = [...state.pages];
-    this.keys = state.keys;
+    this.#pages = [...pages];
+    this.#partKeys = partKeys;
+    this.#partPages = pagesFor(partKeys);
+    this.keys = keys;
+    const decoded = bounds.map((bound) => Buffer.from(bound, 'base64'));
+    this.#boundBytes = Buffer.concat(decoded);
+    for (const bound of decoded) this.#noteBound(bound);
   }
 
-  /** Creates an empty filter. With more keys than `keysMax` it remains right, but says less. */
-  static create(store: PageStore, keysMax: number): KeyFilter {
-    const count = Math.max(1, Math.ceil((keysMax * bitsPerKey) / bitmapBits));
-    return new KeyFilter(store, { pages: new Array<number>(count).fill(0), keys: 0 });
+  /**
+   * Creates an empty filter. With more keys than `keysMax` it remains right, but says less.
+   *
+   * @param partKeysMax  less than `keysMax` only if the keys will come in their order
+   */
+  static create(store: PageStore, keysMax: number, partKeysMax = keysMax): KeyFilter {
+    const partKeys = keysMax <= partKeysMax ? keysMax : Math.ceil(keysMax / Math.ceil(keysMax / partKeysMax));
+    return new KeyFilter(store, { pages: new Array<number>(pagesFor(partKeys)).fill(0), bounds: [], partKeys, keys: 0 });
   }
 
   get state(): FilterState {
-    return { pages: [...this.#pages], keys: this.keys };
+    return { pages: [...this.#pages], bounds: [...this.#bounds], partKeys: this.#partKeys, keys: this.keys };
   }
 
+  /** Whether it has as many keys as its parts were made for. */
+  get isFull(): boolean {
+    return this.keys >= (this.#bounds.length + 1) * this.#partKeys;
+  }
+
+  /**
+   * Begins a new part for `next` and greater keys. `last` is the greatest key of the tree. Nothing
+   * happens if the two keys differ too late for a short bound.
+   */
+  divide(last: Uint8Array, next: Buffer): void {
+    const bound = next.subarray(0, inlineKeyMax);
+    if (compareBytes(last, bound) >= 0) return;
+    this.#boundBytes = Buffer.concat([this.#boundBytes, bound]);
+    this.#noteBound(bound);
+    for (let i = 0; i < this.#partPages; i++) this.#pages.push(0);
+  }
+
+  /** Adds a key to the last part. */
   add(hash: number): void {
     this.keys++;
     const store = this.#store;
     store.beginOp();
-    const at = this.#placeOf(hash);
+    const at = this.#placeOf(this.#bounds.length, hash);
     if (this.#pages[at] === 0) this.#pages[at] = store.allocate(pageType.bitmap);
     const f = store.touch(this.#pages[at] as number);
     const b = store.chunks[frameChunk(f)] as Buffer;
-    const base = frameBase(f) + pageHeader;
-    const mixed = mix(hash);
-    const step = stepOf(mixed);
-    for (let i = 0, bit = mixed % bitmapBits; i < bitsSet; i++, bit = (bit + step) % bitmapBits)
-      b[base + (bit >>> 3)] = (b[base + (bit >>> 3)] as number) | (1 << (bit & 7));
+    const block = frameBase(f) + blockOf(hash);
+    for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = roll(dice)) {
+      const byte = block + (dice >>> 26);
+      b[byte] = (b[byte] as number) | (1 << ((dice >>> 23) & 7));
+    }
   }
 
-  /** False only if no key with this hash was added. */
-  has(hash: number): boolean {
-    const page = this.#pages[this.#placeOf(hash)] as number;
+  /** False only if the tree does not have the key. */
+  has(key: Uint8Array, hash: number): boolean {
+    const page = this.pageOf(key, hash);
     if (page === 0) return false;
-    const store = this.#store;
-    store.beginOp();
-    const f = store.fetch(page);
-    const b = store.chunks[frameChunk(f)] as Buffer;
-    const base = frameBase(f) + pageHeader;
-    const mixed = mix(hash);
-    const step = stepOf(mixed);
-    for (let i = 0, bit = mixed % bitmapBits; i < bitsSet; i++, bit = (bit + step) % bitmapBits)
-      if (((b[base + (bit >>> 3)] as number) & (1 << (bit & 7))) === 0) return false;
-    return true;
+    this.#store.beginOp();
+    return hasBits(this.#store, this.#store.fetch(page), hash);
+  }
+
+  /** The page with the bits of a key; 0 if none of them is set. */
+  pageOf(key: Uint8Array, hash: number): number {
+    return this.#pages[this.#placeOf(this.#partOf(key), hash)] as number;
+  }
+
+  /** Called when the tree has no keys before this one any more. */
+  freeBefore(key: Uint8Array): void {
+    this.#freePages(this.#partOf(key) * this.#partPages);
   }
 
   free(): void {
-    for (const page of this.#pages) if (page !== 0) this.#store.free(page);
+    this.#freePages(this.#pages.length);
   }
 
-  #placeOf(hash: number): number {
-    return Math.floor((hash * this.#pages.length) / 4294967296);
+  #freePages(count: number): void {
+    for (let i = 0; i < count; i++) if (this.#pages[i] !== 0) this.#store.free(this.#pages[i] as number);
+    this.#pages.fill(0, 0, count);
   }
+
+  #noteBound(bound: Buffer): void {
+    this.#bounds.push(bound.toString('base64'));
+    this.#boundsAt.push((this.#boundsAt.at(-1) as number) + bound.length);
+  }
+
+  /** Counts the bounds at or before a key. Comparisons skip what the key shares with the bounds on both sides. */
+  #partOf(key: Uint8Array): number {
+    const b = this.#boundBytes;
+    let low = 0;
+    let high = this.#bounds.length;
+    let sharedLow = 0;
+    let sharedHigh = 0;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const from = this.#boundsAt[middle] as number;
+      const length = (this.#boundsAt[middle + 1] as number) - from;
+      const both = Math.min(length, key.length);
+      let i = Math.min(sharedLow, sharedHigh);
+      while (i < both && b[from + i] === key[i]) i++;
+      if (i < both ? (b[from + i] as number) < (key[i] as number) : length <= key.length) {
+        low = middle + 1;
+        sharedLow = i;
+      } else {
+        high = middle;
+        sharedHigh = i;
+      }
+    }
+    return low;
+  }
+
+  #placeOf(part: number, hash: number): number {
+    return part * this.#partPages + Math.floor((hash * this.#partPages) / 4294967296);
+  }
+}
+
+/**
+ * Asks the filters of several trees about a key. Waiting for memory takes most of that time, so each
+ * step is done for all filters before the next, and the processor waits for them together.
+ */
+export class FilterSearch {
+  readonly #store: PageStore;
+  /** For each tree the page of its filter, then its frame, and at last 1 if it may have the key. */
+  readonly #places: number[] = [];
+  /** Keeps the compiler from dropping the reads that only load blocks. */
+  loaded = 0;
+
+  constructor(store: PageStore) {
+    this.#store = store;
+  }
+
+  /** @returns for each tree, 0 if it certainly does not have the key. Valid until the next call */
+  ask(trees: readonly { readonly filter: KeyFilter | undefined }[], key: Uint8Array): readonly number[] {
+    const store = this.#store;
+    const places = this.#places;
+    const count = trees.length;
+    const hash = hashKey(key);
+    const block = blockOf(hash);
+    store.beginOp();
+    for (let i = 0; i < count; i++) places[i] = trees[i]?.filter?.pageOf(key, hash) ?? 0;
+    for (let i = 0; i < count; i++) places[i] = places[i] === 0 ? -1 : store.fetch(places[i] as number);
+    let loaded = 0;
+    for (let i = 0; i < count; i++) {
+      const f = places[i] as number;
+      if (f >= 0) loaded |= (store.chunks[frameChunk(f)] as Buffer)[frameBase(f) + block] as number;
+    }
+    this.loaded = loaded;
+    for (let i = 0; i < count; i++) {
+      const f = places[i] as number;
+      places[i] = (f < 0 ? trees[i]?.filter === undefined : hasBits(store, f, hash)) ? 1 : 0;
+    }
+    return places;
+  }
+}
+
+/** Whether all bits of a key are set in the page that a frame holds. */
+function hasBits(store: PageStore, frame: number, hash: number): boolean {
+  const b = store.chunks[frameChunk(frame)] as Buffer;
+  const block = frameBase(frame) + blockOf(hash);
+  for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = roll(dice))
+    if (((b[block + (dice >>> 26)] as number) & (1 << ((dice >>> 23) & 7))) === 0) return false;
+  return true;
+}
+
+function pagesFor(keys: number): number {
+  return Math.max(1, Math.ceil(keys / keysPerPage));
+}
+
+/** Offset of a key's block in its page. The page depends on the high bits of the hash. */
+function blockOf(hash: number): number {
+  return (1 + (((hash & 0xffff) * blocksPerPage) >>> 16)) * blockBytes;
+}
+
+/** The highest nine bits of each roll choose a bit of the block. */
+function roll(dice: number): number {
+  return (Math.imul(dice, 0x2c9277b5) + 0x3c6ef35f) | 0;
 }
 
 /** MurmurHash3 (x86, 32 bits, seed 0) of a key, which is `b[from, to)`. */
@@ -108,8 +253,4 @@ function mix(word: number): number {
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
   return (h ^ (h >>> 16)) >>> 0;
-}
-
-function stepOf(mixed: number): number {
-  return 1 + ((mixed >>> 15) % (bitmapBits - 1));
 }

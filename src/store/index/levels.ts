@@ -5,7 +5,7 @@
  * with each write, so that the bytes written for a key hardly grow with the store.
  */
 import { FormerVersion } from './former-version.ts';
-import { hashKey, KeyFilter } from './key-filter.ts';
+import { FilterSearch, hashKey, KeyFilter } from './key-filter.ts';
 import { inlineKeyMax, leafCellHeader, pageBytes, pageLayout, slotBytes } from './page-format.ts';
 import type { PageStore } from './page-store.ts';
 import { linkVersions, type Run, type RunState } from './run.ts';
@@ -29,10 +29,10 @@ const runBytesMin = 256 * 1024;
 /** A version without its key, in bytes. */
 const versionBytes = slotBytes + leafCellHeader + 12;
 /**
- * Number of bytes that are moved for each byte written and each run. Runs that are merged sooner are
- * fewer to read, and need not be moved more often.
+ * Number of bytes that are moved for each byte written and each run. A faster pace leaves fewer runs to
+ * read, but slows writes while the largest ones are merged. Cells are moved equally often at any pace.
  */
-const mergePace = 2;
+const mergePace = 0.6;
 /** Largest size of the cells that are moved at a time, which takes some 0.1 ms. */
 const sliceBytesMax = 16 * 1024;
 
@@ -42,6 +42,7 @@ export class Levels {
   readonly runs: Run[];
   /** What older runs have of the key that was looked up last. */
   readonly former = new FormerVersion();
+  readonly #filters: FilterSearch;
   readonly #runBytes: number;
   readonly #sliceBytes: number;
   /** Whether to give up the only tree as soon as it has the size of a run. */
@@ -60,6 +61,7 @@ export class Levels {
    */
   constructor(store: PageStore, root: number, states: readonly RunState[] | undefined, runBytes: number | undefined) {
     this.#store = store;
+    this.#filters = new FilterSearch(store);
     this.#isEager = runBytes !== undefined;
     this.#runBytes = runBytes ?? Math.max(runBytesMin, store.cacheBytes / 8);
     this.#sliceBytes = Math.min(sliceBytesMax, Math.ceil(this.#runBytes / 8));
@@ -94,10 +96,11 @@ export class Levels {
    * the tree number `from`. @returns the tree, which is at that version
    */
   search(key: Uint8Array, main: number, sub: number, from: number): Tree | undefined {
-    const hash = hashKey(key);
+    const mayHave = this.#filters.ask(this.runs, key);
     for (let i = from; i < this.runs.length; i++) {
-      const { tree, filter } = this.runs[i] as Run;
-      if (filter?.has(hash) !== false && tree.seek(key, main, sub) && tree.compareKey(key) === 0) return tree;
+      if (mayHave[i] === 0) continue;
+      const { tree } = this.runs[i] as Run;
+      if (tree.seek(key, main, sub) && tree.compareKey(key) === 0) return tree;
     }
     return undefined;
   }
@@ -136,6 +139,11 @@ export class Levels {
     return this.runs[0] as Run;
   }
 
+  /** Most keys in the youngest tree, and so in a part of a filter. */
+  get #runKeys(): number {
+    return Math.ceil(this.#runBytes / versionBytes);
+  }
+
   #isTooLarge(): boolean {
     if (++this.#writes < writesWatched) return false;
     const { changedPages, livePages, cacheBytes } = this.#store;
@@ -152,7 +160,7 @@ export class Levels {
     // What was added before the store was opened is not counted.
     if (this.isSingle && !this.#isEager) this.#top.bytes = store.livePages * pageBytes;
     this.former.forget();
-    this.runs.unshift({ tree: new Tree(store, 0), filter: KeyFilter.create(store, this.#runBytes / versionBytes), bytes: 0, inputs: 0 });
+    this.runs.unshift({ tree: new Tree(store, 0), filter: KeyFilter.create(store, this.#runKeys), bytes: 0, inputs: 0 });
     this.dropEmpty();
     this.#beginMerge();
   }
@@ -202,7 +210,7 @@ export class Levels {
     const plan = planMerge(runs);
     if (plan === undefined) return;
     const keys = runs.slice(plan.from, plan.from + plan.count).reduce((sum, { filter, tree }) => sum + (filter?.keys ?? tree.total()), 0);
-    const output = { tree: new Tree(this.#store, 0), filter: KeyFilter.create(this.#store, keys), bytes: 0, inputs: plan.count };
-    runs.splice(plan.from, 0, output);
+    const filter = KeyFilter.create(this.#store, keys, this.#runKeys);
+    runs.splice(plan.from, 0, { tree: new Tree(this.#store, 0), filter, bytes: 0, inputs: plan.count });
   }
 }

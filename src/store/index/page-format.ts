@@ -65,7 +65,7 @@
  * number (1 byte) + key, payload = value.
  *
  * Bitmap page: bits from byte 16 on. Bit i is set when the row that starts in the i-th 32 bytes of
- * a stretch of a log file is dead. Filters of key trees consist of such pages as well.
+ * a stretch of a log file is dead. Filters of key trees consist of pages of this type as well.
  */
 export const pageBytes = 4096;
 export const pageHeader = 16;
@@ -115,9 +115,9 @@ export const inlinePayloadMax = 512;
  * The layouts of the pages; the number is the last digit of the checkpoint's magic. Each layout
  * contains everything that the previous one does. A program that does not know a layout rebuilds
  * the index, so a store uses the first one until it has long keys that versions share, or several
- * key trees.
+ * key trees. Layout 5 had other filters; such an index is built again.
  */
-export const pageLayout = { plain: 3, sharedKeys: 4, runs: 5 } as const;
+export const pageLayout = { plain: 3, sharedKeys: 4, runs: 6 } as const;
 
 /** Sorts before every revision of a key; no stored revision reaches it. */
 export const revisionMax = 2 ** 48 - 1;

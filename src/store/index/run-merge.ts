@@ -29,12 +29,14 @@ export class RunMerge {
   readonly #cells = new MergedCells();
   readonly #sliceBytes: number;
   readonly #staged: Buffer;
+  readonly #stagedView: DataView;
   readonly #sizes: Uint16Array;
 
   /** @param sliceBytes  size of the cells that are moved at a time */
   constructor(sliceBytes: number) {
     this.#sliceBytes = sliceBytes;
     this.#staged = Buffer.allocUnsafeSlow(sliceBytes + cellBytesMax);
+    this.#stagedView = new DataView(this.#staged.buffer, this.#staged.byteOffset, this.#staged.length);
     this.#sizes = new Uint16Array(Math.ceil(sliceBytes / cellBytesMin) + 1);
   }
 
@@ -52,6 +54,11 @@ export class RunMerge {
     /** Overflow pages of a long key that its next versions can share. */
     let shared = isContinued ? output.tree.keyPages : 0;
     const exchanged: { readonly former: number; readonly shared: number }[] = [];
+    if (before !== undefined && output.filter?.isFull === true) {
+      const next = cells.current.key();
+      output.filter.divide(before, next);
+      for (const { filter } of inputs) filter?.freeBefore(next);
+    }
 
     const taken = inputs.map(() => 0);
     let count = 0;
@@ -110,8 +117,12 @@ export class RunMerge {
 
   #copy(cell: LeafReader, at: number): number {
     const size = cell.payload + cell.payloadBytes - cell.cell;
-    const [from, to, c] = [cell.bytes, this.#staged, cell.cell];
-    for (let i = 0; i < size; i++) to[at + i] = from[c + i] as number;
+    const from = cell.view;
+    const to = this.#stagedView;
+    const c = cell.cell;
+    // By words, of which the last one may overlap the one before.
+    for (let i = 0; i < size - 4; i += 4) to.setInt32(at + i, from.getInt32(c + i, true), true);
+    to.setInt32(at + size - 4, from.getInt32(c + size - 4, true), true);
     return size;
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Decides which runs are merged: three neighbours or more, each not much larger than the younger ones
  * together. So the number of runs, and how often a cell is moved, grow with the logarithm of the size.
- * With 100 times the youngest tree, there are 6 runs on average, and a cell is moved 3 times; with
- * 1000 times, 7 runs and 5 times.
+ * With 100 times the youngest tree, there are 8 runs on average, and a cell is moved 3 times; with
+ * 500 times, 10 runs and 4 times.
  */
 import type { Run } from './run.ts';
 

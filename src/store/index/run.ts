@@ -30,7 +30,7 @@ export interface RunState {
 
 /** Whether a run has versions of a key; its tree is then at the newest one. */
 export function hasKey({ tree, filter }: Run, key: Uint8Array, hash: number): boolean {
-  return filter?.has(hash) !== false && tree.seek(key, revisionMax, subMax) && tree.compareKey(key) === 0;
+  return filter?.has(key, hash) !== false && tree.seek(key, revisionMax, subMax) && tree.compareKey(key) === 0;
 }
 
 /**

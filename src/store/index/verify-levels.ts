@@ -31,7 +31,7 @@ function verifyRun({ tree, filter }: Run, owners: Map<number, number>, each: Eac
     invariant(isFirst === ((tree.flags & cellFlag.newest) !== 0), 'the first cell of a key is its newest version', { main: tree.main });
     previous = key;
     each?.(key, tree, isFirst);
-    invariant(filter?.has(hashKey(key)) !== false, 'the filter of a tree knows its keys', { key });
+    invariant(filter?.has(key, hashKey(key)) !== false, 'the filter of a tree knows its keys', { key });
   }, owners);
 }
 

@@ -5,7 +5,7 @@
  * `index.ckpt` is replaced as a whole (temporary file, sync, rename, sync of the directory):
  *
  *   0  8 bytes "TSINDEX" and the digit of the page layout: 3, or 4 after versions have shared long
- *      keys, or 5 after the index has had several key trees
+ *      keys, or 6 after the index has had several key trees
  *   8 u32  CRC-32 (zlib's, which is native) of everything that follows
  *  12 u32  size of the whole file
  *  16 u32  size of a JSON text, then the text (`CheckpointState`)

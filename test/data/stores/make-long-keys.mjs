@@ -12,7 +12,7 @@ const top = mkdtempSync(join(tmpdir(), 'samples-'));
 const program = join(top, 'program.mjs');
 const room = existsSync(join(checkout, 'src/store')) ? 'store' : 'server/storage';
 // Other stores have several key trees only when they are large.
-const more = kind.startsWith('5') ? '{ indexRunBytes: 2000 }' : '{}';
+const more = parseInt(kind) >= 5 ? '{ indexRunBytes: 2000 }' : '{}';
 const workload = `
 import { MemoryDisk } from 'program/base/memory-disk.ts';
 import { silentLog } from 'program/base/log.ts';

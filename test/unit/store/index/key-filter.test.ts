@@ -1,11 +1,23 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { hashKey, KeyFilter } from '../../../../src/store/index/key-filter.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { type FilterState, hashKey, KeyFilter } from '../../../../src/store/index/key-filter.ts';
 import { PageStore } from '../../../../src/store/index/page-store.ts';
 
 const makeStore = (): PageStore =>
   PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 1 << 20 });
-const hashOf = (i: number): number => hashKey(Buffer.from(`/registry/pods/namespace/${i}`));
+/** Keys in the order of their numbers. */
+const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace/${String(i).padStart(6, '0')}`);
+const has = (filter: KeyFilter, key: Buffer): boolean => filter.has(key, hashKey(key));
+const count = (n: number, test: (i: number) => boolean): number => Array.from({ length: n }, (_, i) => i).filter(test).length;
+
+/** Adds keys in their order, as a merge does. */
+function fill(filter: KeyFilter, keys: readonly Buffer[]): void {
+  for (const [i, key] of keys.entries()) {
+    if (filter.isFull) filter.divide(keys[i - 1] as Buffer, key);
+    filter.add(hashKey(key));
+  }
+}
 
 // Stored filters rely on it.
 it('keys are hashed by MurmurHash3', () => {
@@ -15,28 +27,55 @@ it('keys are hashed by MurmurHash3', () => {
 });
 
 describe('a filter', () => {
-  it('knows each of its keys, and one in a hundred of the others', () => {
+  const keys = Array.from({ length: 20_000 }, (_, i) => keyOf(2 * i));
+
+  it.each([
+    [Infinity, 1],
+    [5300, 4],
+    [2500, 8],
+  ])('with at most %d keys in a part knows each of its keys, and few others', (partKeys, parts) => {
     const store = makeStore();
-    const keys = 20_000;
-    const filter = KeyFilter.create(store, keys);
+    const filter = KeyFilter.create(store, keys.length, partKeys);
     expect(store.livePages).toBe(0);
-    expect(filter.has(hashOf(1))).toBe(false);
-    for (let i = 0; i < keys; i++) filter.add(hashOf(i));
-    let wrong = 0;
-    const again = new KeyFilter(store, filter.state);
-    for (let i = 0; i < keys; i++) {
-      expect(again.has(hashOf(i))).toBe(true);
-      if (again.has(hashOf(keys + i))) wrong++;
-    }
-    expect(wrong).toBeLessThan(keys / 50);
-    expect([again.keys, store.livePages]).toEqual([keys, 7]);
+    expect(has(filter, keyOf(0))).toBe(false);
+    fill(filter, keys);
+    const again = new KeyFilter(store, JSON.parse(JSON.stringify(filter.state)) as FilterState);
+    expect(keys.every((key) => has(again, key))).toBe(true);
+    expect(count(keys.length, (i) => has(again, keyOf(2 * i + 1)))).toBeLessThan(keys.length / 150);
+    expect([again.keys, again.state.bounds.length + 1, store.livePages]).toEqual([keys.length, parts, 8]);
     again.free();
     expect(store.livePages).toBe(0);
   });
 
   it('with too many keys still knows them all', () => {
     const filter = KeyFilter.create(makeStore(), 1);
-    for (let i = 0; i < 20_000; i++) filter.add(hashOf(i));
-    for (let i = 0; i < 20_000; i++) expect(filter.has(hashOf(i))).toBe(true);
+    for (const key of keys) filter.add(hashKey(key));
+    expect(keys.every((key) => has(filter, key))).toBe(true);
+  });
+
+  it('frees the parts before a key, and still knows the keys from there on', () => {
+    const store = makeStore();
+    const filter = KeyFilter.create(store, keys.length, 2500);
+    fill(filter, keys);
+    for (let from = 0; from < keys.length; from += 1250) {
+      filter.freeBefore(keys[from] as Buffer);
+      expect(keys.slice(from).every((key) => has(filter, key))).toBe(true);
+      expect(store.livePages).toBe(8 - Math.floor(from / 2500));
+    }
+  });
+
+  it.each([1, 2, 3, 4])('finds the part of keys that begin alike or are long, seed %d', (seed) => {
+    const random = new SeededRandom(seed);
+    const stems = ['', 'a', 'a\0', 'ab', 'l'.repeat(398), 'l'.repeat(399), 'l'.repeat(400), 'l'.repeat(900), '\xff'];
+    const tail = (): string => Array.from({ length: random.u32() % 5 }, () => '\0a\xff'[random.u32() % 3]).join('');
+    const names = new Set(Array.from({ length: 2000 }, () => `${stems[random.u32() % stems.length]}${tail()}`));
+    const odd = [...names].sort().map((name) => Buffer.from(name, 'latin1'));
+    const filter = KeyFilter.create(makeStore(), 1);
+    for (const [i, key] of odd.entries()) {
+      if (i > 0 && random.u32() % 4 === 0) filter.divide(odd[i - 1] as Buffer, key);
+      filter.add(hashKey(key));
+    }
+    expect(filter.state.bounds.length).toBeGreaterThan(30);
+    expect(odd.filter((key) => !has(filter, key))).toEqual([]);
   });
 });

@@ -141,6 +141,8 @@ class Trial {
   /** How many key trees there were at most, and whether a merge was seen under way at a checkpoint. */
   runsMax = 1;
   merging = 0;
+  /** How many parts a filter had at most. */
+  partsMax = 1;
 
   constructor(seed: number, options: TrialOptions) {
     this.random = new SeededRandom(seed);
@@ -189,7 +191,9 @@ class Trial {
       model.set(name, versions.toSpliced(victim, 1));
       this.#held = [];
     }
-    this.runsMax = Math.max(this.runsMax, index.roots.runs?.length ?? 1);
+    const { runs = [] } = index.roots;
+    this.runsMax = Math.max(this.runsMax, runs.length);
+    this.partsMax = Math.max(this.partsMax, ...runs.map(({ filter }) => 1 + (filter?.bounds.length ?? 0)));
   }
 
   /** Changes that a reader at the newest revision does not notice, with cursors held across them. */
@@ -304,7 +308,26 @@ it('merges runs often enough that there are few', () => {
   }
   const runs = index.roots.runs ?? [];
   expect(runs.reduce((bytes, run) => bytes + run.bytes, 0)).toBeGreaterThan(500 * runBytes);
-  expect(sum / (keys / 100)).toBeLessThan(8);
+  expect(sum / (keys / 100)).toBeLessThan(10);
+});
+
+it('the pages that writes change do not grow with the runs that are merged', () => {
+  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 10_000 * 4096 });
+  const index = new KeyIndex(store, empty, 40_000);
+  let dirtyMax = 0;
+  for (let i = 1; i <= 400_000; i++) {
+    index.append(Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0')), i, 0, false, 1, i, 40, 0n);
+    if (i % 100 > 0) continue;
+    dirtyMax = Math.max(dirtyMax, store.dirtyPages);
+    store.beginCheckpoint();
+    store.stepCheckpoint(Infinity);
+    const { ops, buffers } = store.takeCheckpointOps();
+    for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
+    store.giveBack(buffers);
+    store.endCheckpoint();
+  }
+  // The filter of the largest run has more pages than that.
+  expect(dirtyMax).toBeLessThan(80);
 });
 
 describe('a cursor that may pause', () => {
@@ -373,7 +396,7 @@ describe('random versions in runs', () => {
       trial.index.verify();
     }
     trial.compare();
-    expect([trial.runsMax > 3, trial.merging > 0]).toEqual([true, true]);
+    expect([trial.runsMax > 3, trial.merging > 0, trial.partsMax > 3]).toEqual([true, true, true]);
     trial.clear();
   });
 });

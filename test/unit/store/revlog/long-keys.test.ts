@@ -13,7 +13,7 @@ import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
 
-function placeStored(clock: ManualClock, layout: 3 | 4 | 5 = 3): MemoryDisk {
+function placeStored(clock: ManualClock, layout: 3 | 4 | 5 | 6 = 3): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
   for (const [path, content] of filesOf(`index-${layout}-long-keys`)) {
@@ -57,14 +57,25 @@ const log: Log = {
   },
 };
 
-it.each([4, 5] as const)('a store of index layout %d is opened as it is', (layout) => {
+it.each([4, 6] as const)('a store of index layout %d is opened as it is', (layout) => {
   const clock = new ManualClock();
   const disk = placeStored(clock, layout);
   expect(mark(disk)).toBe(`TSINDEX${layout}`);
   const runs = loadCheckpoint(disk, dir).loaded?.state.roots.runs;
-  if (layout === 5) expect(runs?.some((run) => run.inputs > 0)).toBe(true);
+  if (layout === 6) expect(runs?.some((run) => run.inputs > 0)).toBe(true);
   else expect(runs).toBeUndefined();
   const backend = open(disk, clock, { log });
+  const model = modelOf(backend);
+  expect(model.keys.size).toBe(16);
+  compare(backend, model, new SeededRandom(1));
+  backend.abandon();
+});
+
+it('a store of index layout 5 gets a new index', () => {
+  const clock = new ManualClock();
+  const disk = placeStored(clock, 5);
+  expect(loadCheckpoint(disk, dir).why).toBe('the index checkpoint is of another layout');
+  const backend = open(disk, clock);
   const model = modelOf(backend);
   expect(model.keys.size).toBe(16);
   compare(backend, model, new SeededRandom(1));
