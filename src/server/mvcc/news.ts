@@ -6,11 +6,11 @@
  *              ↖ a=3       for those of a
  */
 import type { WatchEvent } from './types.ts';
-import { eventBytes } from './watcher.ts';
+import { deliveryBytes } from './watcher.ts';
 
 /**
- * Bytes of events, with former values, after which the next revision gets a delivery of its own. Many
- * clients accept messages of up to 4 MiB.
+ * Bytes of events, with former values, in a delivery of several revisions. Many clients accept
+ * messages of up to 4 MiB, so a larger revision goes alone, as it does in etcd.
  */
 export const deliveryBytesMax = 1 << 20;
 
@@ -41,16 +41,24 @@ export class News {
     for (let news: News | undefined = this; news !== undefined; news = news.#before) events[--at] = news.#event;
     const deliveries: WatchEvent[][] = [];
     let bytes = Infinity;
-    let rev = 0;
-    for (const event of events) {
-      if (bytes >= deliveryBytesMax && event.modRev !== rev) {
+    for (const revision of byRevision(events)) {
+      const more = deliveryBytes(revision);
+      if (bytes + more > deliveryBytesMax) {
         deliveries.push([]);
         bytes = 0;
       }
-      deliveries.at(-1)?.push(event);
-      bytes += eventBytes(event);
-      rev = event.modRev;
+      for (const event of revision) deliveries.at(-1)?.push(event);
+      bytes += more;
     }
     return (this.#deliveries = deliveries);
+  }
+}
+
+function* byRevision(events: readonly WatchEvent[]): Generator<readonly WatchEvent[]> {
+  let from = 0;
+  for (let to = 1; to <= events.length; to++) {
+    if (events[to]?.modRev === events[from]?.modRev) continue;
+    yield events.slice(from, to);
+    from = to;
   }
 }

@@ -199,7 +199,7 @@ describe('more watchers of a key than one turn can tell', () => {
       deliveries.push(d.events.map((e) => `${e.type} ${e.modRev}`));
       return deliveries.length !== 3;
     });
-    for (let i = 0; i < 5; i++) h.put(`large${i}`, 'v'.repeat(600_000));
+    for (let i = 0; i < 5; i++) h.put(`large${i}`, 'v'.repeat(400_000));
     for (let i = 0; i < 200; i++) stream.watch(watchOptions(everything, { prevKv: true }), 0);
     put('1', 10);
     for (let i = 0; i < 5; i++) h.delete(`large${i}`);
@@ -211,6 +211,25 @@ describe('more watchers of a key than one turn can tell', () => {
       ['delete 10', 'delete 11'],
       ['delete 12'],
     ]);
+  });
+
+  test('have a large revision in a delivery of its own, which earlier ones do not enlarge', () => {
+    const deliveries: number[][] = [];
+    const stream = h.store.watchers.open((d) => {
+      if (d.watcher.id === 7) deliveries.push(d.events.map((e) => e.modRev));
+      return true;
+    });
+    for (let i = 0; i < 3; i++) h.put(`large${i}`, 'v'.repeat(400_000));
+    for (let i = 0; i < 200; i++) watch(stream, { prevKv: true });
+    put('1', 10);
+    h.put('k', '2');
+    const txn = h.store.write();
+    txn.deleteRange(keyRange('large', 'largf'));
+    txn.end();
+    h.put('k', '3');
+    h.put('k', '4');
+    h.clock.settle();
+    expect(deliveries).toEqual([[5], [6], [7, 7, 7], [8, 9]]);
   });
 
   test('are told without a rest while writers wait for them', () => {
