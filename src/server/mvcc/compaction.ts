@@ -36,6 +36,7 @@ import type { ReaderPins } from './reader-pins.ts';
 import { type ReadRow, RowsByKey } from './rows-by-key.ts';
 import { SliceBudget, sliceMs } from './slices.ts';
 import { AwaitedRowError, awaitedRowMs, type HashResult, type ReportDamage } from './types.ts';
+import type { WatchHub } from './watch-hub.ts';
 
 /**
  * Time after which the scan is closed and opened again. An open scan keeps every segment file that
@@ -48,6 +49,8 @@ const scanMsMax = 5000;
  * client takes several turns of the event loop between them.
  */
 const cleaningMs = 1;
+/** Time between two looks at watchers that wait for events. */
+const untoldMs = 10;
 /** Time between two looks at a busy store. */
 const busyMs = 50;
 /**
@@ -68,6 +71,7 @@ export interface CompactionOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly pins: ReaderPins;
+  readonly watchers: Pick<WatchHub, 'toldRev'>;
   readonly rev: number;
   /**
    * The previous compacted revision, whose compaction has finished when this one starts; −1 = none.
@@ -158,7 +162,7 @@ export class Compaction {
   };
 
   *#run(): Generator<Step, void, undefined> {
-    const { backend, clock, log, pins, sleepMs, finished, durable, killed } = this.#options;
+    const { backend, clock, log, pins, watchers, sleepMs, finished, durable, killed } = this.#options;
     const nextTurn: Step = (next) => void clock.defer(next);
     const commit: Step = (next) => void backend.commit(next);
     const sleep =
@@ -174,6 +178,8 @@ export class Compaction {
     yield commit;
     yield reach('compactAfterCommitScheduledCompact');
     yield (next) => pins.whenNoneBelow(this.rev, next);
+    // Synced watchers that still wait for their events need the former values.
+    while (watchers.toldRev < this.rev) yield sleep(untoldMs);
 
     this.#openScan();
     for (;;) {

@@ -370,6 +370,7 @@ export class Store implements MvccStore, TxnOwner {
       clock: this.#clock,
       log: this.#log,
       pins: this.#pins,
+      watchers: this.#hub,
       rev,
       prevRev,
       hashed: complete && this.#backend.countLatest(everyKey) <= this.#hashedKeysMax,

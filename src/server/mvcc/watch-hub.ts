@@ -169,11 +169,11 @@ export class WatchHub {
 
   /**
    * The row of a key just before `modRev`; undefined if there was none, or if it is compacted or
-   * damaged.
+   * damaged. A compaction keeps the rows for events that synced watchers still wait for.
    */
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined {
     const rev = modRev - 1;
-    if (rev < this.#store.compactRev) return undefined;
+    if (rev < this.#store.compactRev && modRev < this.#announcer.owedRev) return undefined;
     const { backend } = this.#store;
     const version = backend.visible(key, rev);
     if (version === undefined) return undefined;

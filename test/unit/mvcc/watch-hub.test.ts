@@ -232,6 +232,20 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(deliveries).toEqual([[5], [6], [7, 7, 7], [8, 9]]);
   });
 
+  test('get the former values, although a compaction follows before they are told', () => {
+    const stream = open('a');
+    h.put('k', '0');
+    for (let i = 0; i < 200; i++) watch(stream, { prevKv: true });
+    put('1', 10);
+    h.put('k', '2');
+    h.delete('k');
+    h.compact(5);
+    h.clock.settle();
+    expect(got.size).toBe(200);
+    for (const events of got.values()) expect(events).toEqual(['k=1@3(0)', 'k=2@4(1)', '-k@5(2)']);
+    expect(h.store.stats.compactedRows).toBe(3);
+  });
+
   test('are told without a rest while writers wait for them', () => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
