@@ -41,6 +41,7 @@ import { RevisionSet } from './revision-set.ts';
 import { sharedBatchBytes, type SegmentRows } from './segment-rows.ts';
 import { type ReadPart, SharedSegments } from './shared-segments.ts';
 import type { StoreParts } from './store-parts.ts';
+import { withoutWrongByte } from './wrong-byte.ts';
 
 /** Interval between log lines about the progress of a new index, ms. */
 const tellMs = 5000;
@@ -299,7 +300,7 @@ export class Replay {
     // A later commit contains everything that this one did.
     if (wasCommit(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
     // What follows the record does not belong to its key.
-    const record = partOf(file, b, { at, offset, bytes: next - offset });
+    const record = withoutWrongByte(partOf(file, b, { at, offset, bytes: next - offset }));
     const row = rowBetween(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
       this.damaged.push(new CorruptError({ path, offset, what: `${next - offset} bytes that cannot be recognised` }));

@@ -15,6 +15,7 @@ import {
   rowValueStart,
 } from './format.ts';
 import { type LogFile, RowDirectory } from './log-file.ts';
+import { withoutWrongByte } from './wrong-byte.ts';
 
 /** Reads bytes [from, to) of a segment. */
 export type ReadStretch = (from: number, to: number) => Buffer;
@@ -149,20 +150,24 @@ export function soundRow(b: Buffer, main: number, sub: number): number {
 }
 
 /**
- * Identifies the row of a damaged record from its own bytes. These may be wrong, so a revision
- * outside `mains` is ignored.
+ * Identifies the row of a damaged record from its own bytes. More than one of them may be wrong, so
+ * a revision outside `mains` is ignored.
  */
 export function damagedRow(
-  b: Buffer,
-  at: number,
+  block: Buffer,
+  start: number,
   mains: { readonly from: number; readonly to: number },
 ): { readonly revision: Revision | undefined; readonly key: Uint8Array | undefined } {
   const unknown = { revision: undefined, key: undefined };
-  const body = at + recordHeader;
-  if (body + revisionKeyBytes > b.length || !isRow(b[at + 8] as number) || b[body + 8] !== 0x5f) return unknown;
-  const main = rowMain(b, at);
+  if (start + recordHeader + revisionKeyBytes > block.length) return unknown;
+  const record = block.subarray(start, start + block.readUInt32LE(start + 4));
+  const corrected = withoutWrongByte(record);
+  // The length may be what is wrong, and then the key can end behind it.
+  const b = corrected === record ? block.subarray(start) : corrected;
+  if (b.length < recordHeader + revisionKeyBytes || !isRow(b[8] as number) || b[recordHeader + 8] !== 0x5f) return unknown;
+  const main = rowMain(b, 0);
   if (main < mains.from || main > mains.to) return unknown;
-  return { revision: { main, sub: rowSub(b, at) }, key: keyOf(b, rowValueStart(b, at)) };
+  return { revision: { main, sub: rowSub(b, 0) }, key: keyOf(b, rowValueStart(b, 0)) };
 }
 
 /** The first field of `mvccpb.KeyValue` bytes. */

@@ -393,6 +393,8 @@ it('a damaged length of a key does not make a new key of what follows the row', 
   // The value of this row has one byte.
   const { path, offset } = places.get(73) as { path: string; offset: number };
   flip(disk, path, offset + recordHeader + 17 + 1, 6);
+  // The checksum would tell a single wrong byte.
+  flip(disk, path, offset, 0);
   disk.unlink(`${dir}/index.ckpt`);
   const backend = open(disk, clock, { segmentBytes: 400_000, opensDamaged: true, verify: false });
   expect(backend.damagedAtOpen.map((error) => error.message)).toEqual([expect.stringContaining('bytes that cannot be recognised')]);

@@ -37,6 +37,8 @@ describe('a damaged row', () => {
     ] as const) {
       const bad = Buffer.from(b);
       bad[at] = byte;
+      expect(damagedRow(bad, 0, all).revision, 'the checksum tells one wrong byte').toEqual({ main: 10, sub: 4 });
+      bad.writeUInt32LE(0, 0);
       expect(damagedRow(bad, 0, all)).toEqual(unknown);
     }
     expect(damagedRow(b.subarray(0, 28), 0, all)).toEqual(unknown);
@@ -48,6 +50,7 @@ describe('a damaged row', () => {
     ] as const) {
       const bad = Buffer.from(b);
       bad[at] = byte;
+      bad.writeUInt32LE(0, 0);
       expect(damagedRow(bad, 0, all)).toEqual({ revision: { main: 10, sub: 4 }, key: undefined });
     }
   });
