@@ -16,7 +16,7 @@ import type { LogFile } from './log-file.ts';
 import { LogSnapshot } from './log-scan.ts';
 import { copierInputBytes, RowCopier } from './row-copier.ts';
 import { RowlessPlaces } from './rowless-places.ts';
-import { damagedRow, soundRow } from './salvage.ts';
+import { damagedRow, damageInPlaceOf, soundRow } from './salvage.ts';
 import type { SegmentReaders } from './segment-readers.ts';
 
 /** Records are collected in chunks of this size; each chunk is one write. */
@@ -435,6 +435,7 @@ export class LogStore {
       this.#searched = { file, from, bytes: b };
     }
     let at = 0;
+    let isBehind = false;
     while (at + recordHeader <= b.length) {
       const size = b.readUInt32LE(at + 4);
       if (size < recordHeader || at + size > b.length) break;
@@ -445,14 +446,18 @@ export class LogStore {
           return { bytes: b, at, offset: from + at, size };
         }
         if (m > main) {
-          if (!recordIsSound(b, at, b.length)) break;
-          this.#isAbsent = isPassed;
-          return undefined;
+          isBehind = recordIsSound(b, at, b.length);
+          break;
         }
         isPassed = true;
       }
       at += size;
-      if (at === b.length) return undefined;
+    }
+    if (isBehind || at === b.length) {
+      // The walk has believed records without checking them. One of them may be the row, or hide it.
+      at = damageInPlaceOf(b, at, { main, sub });
+      this.#isAbsent = at < 0 && isBehind && isPassed;
+      if (at < 0) return undefined;
     }
     // A damaged length has ended the walk, but the row may still follow: search for it.
     const sound = soundRow(b, main, sub);

@@ -7,6 +7,7 @@ import { copyBytes } from '../../base/bytes.ts';
 import { uncachedBytesMin } from '../../base/disk.ts';
 import { type BucketName, bucketNames, CorruptError } from '../backend.ts';
 import { bucketNumber } from '../bucket-numbers.ts';
+import { firstVersion, type KeyedVersion } from '../index/key-index.ts';
 import { IndexPageError } from '../index/page-format.ts';
 import { entryBytes } from './bolt-size.ts';
 import type { CheckpointState } from './checkpoint.ts';
@@ -47,6 +48,8 @@ import { withoutWrongByte } from './wrong-byte.ts';
 const tellMs = 5000;
 /** Number of rows after which the time is looked at. */
 const rowsPerLook = 64 * 1024;
+/** Number of main revisions whose keys one search of the index collects: more than a bad sector holds. */
+const searchedMains = 4096;
 
 /** What the new index gets in the end, and what reads the log. */
 interface Building {
@@ -75,6 +78,8 @@ export class Replay {
   #lostUpTo = 0;
   /** While the whole log is read: collects what the index gets in the end. */
   #building: Building | undefined;
+  /** Keys by revision, for each search of the index by its first main revision. */
+  readonly #searched = new Map<number, ReadonlyMap<string, Uint8Array>>();
 
   #told: number;
 
@@ -403,7 +408,9 @@ export class Replay {
       found = log.findRevision(main, sub);
     } catch (error) {
       const { key } = dead.leaveDamaged(error, sub);
-      if (key !== undefined) this.#forget(key, main, sub);
+      if (key !== undefined && this.#forget(key, main, sub)) return;
+      const indexed = this.#keyInIndex(main, sub);
+      if (indexed !== undefined) this.#forget(indexed, main, sub);
       return;
     }
     if (found === undefined) return;
@@ -412,11 +419,26 @@ export class Replay {
     log.markDead(found.file, found.row.offset, found.row.size);
   }
 
-  #forget(key: Uint8Array, main: number, sub: number): void {
+  /** @returns false if the index has no such version */
+  #forget(key: Uint8Array, main: number, sub: number): boolean {
     const version = this.#parts.index.forget(key, { main, sub });
-    if (version === undefined) return;
+    if (version === undefined) return false;
     this.#versions--;
     this.#parts.dead.mark(version);
+    return true;
+  }
+
+  /** Finds the key of a row whose bytes no longer tell it. Reads the whole index, once for neighbouring rows. */
+  #keyInIndex(main: number, sub: number): Uint8Array | undefined {
+    const from = main - (main % searchedMains);
+    let keys = this.#searched.get(from);
+    if (keys === undefined) {
+      const found: KeyedVersion[] = [];
+      this.#parts.index.versionsOf({ from, to: from + searchedMains - 1 }, firstVersion, Infinity, found);
+      keys = new Map(found.map(({ key, version }) => [`${version.main}.${version.sub}`, key]));
+      this.#searched.set(from, keys);
+    }
+    return keys.get(`${main}.${sub}`);
   }
 
   /**

@@ -35,11 +35,26 @@ export function nextSound(read: ReadStretch, directory: RowDirectory, damaged: n
   const bound = directory.offsetBehind(damaged, end);
   const head = damaged + recordHeader <= end ? read(damaged, damaged + recordHeader).readUInt32LE(4) : 0;
   const next = damaged + head;
-  if (head >= recordHeader && next <= bound && (next === end || looksLikeRow(read, next, end) || soundAt(read, next, end))) return next;
+  if (head >= recordHeader && next <= bound && (next === end || looksLikeRow(read, next, end) || soundAt(read, next, end)))
+    return damaged + provenLength(read(damaged, next));
   const b = read(damaged, bound);
   for (let at = 1; at + recordHeader <= b.length; at++)
     if (mayBegin(b, at, end - damaged) && soundAt(read, damaged + at, end, isOwn)) return damaged + at;
   return bound;
+}
+
+/**
+ * Length of the damaged record that seems to fill `place`. A wrong byte in its length can lead to
+ * the start of a later record, often so if rows have equal sizes. The checksum then fits a shorter one.
+ */
+function provenLength(place: Buffer): number {
+  for (let unit = 1; unit <= place.length; unit *= 256) {
+    const lowest = place.length - (Math.floor(place.length / unit) % 256) * unit;
+    for (let length = lowest; length < place.length; length += unit)
+      if (length + recordHeader <= place.length && mayBegin(place, length, place.length) && isOneRecord(place.subarray(0, length)))
+        return length;
+  }
+  return place.length;
 }
 
 /**
@@ -147,6 +162,21 @@ export function soundRow(b: Buffer, main: number, sub: number): number {
     if (at >= 0 && isRow(b[at + 8] as number) && recordIsSound(b, at, b.length)) return at;
   }
   return -1;
+}
+
+/**
+ * Offset of the first damaged record after the last intact row before a revision; −1 if there is
+ * none. The lengths of the records before `end` must lead there.
+ */
+export function damageInPlaceOf(b: Buffer, end: number, revision: Revision): number {
+  let damaged = -1;
+  for (let at = 0; at < end; at += b.readUInt32LE(at + 4)) {
+    if (!recordIsSound(b, at, end)) damaged = damaged < 0 ? at : damaged;
+    else if (!isRow(b[at + 8] as number)) continue;
+    else if (compareRevisions({ main: rowMain(b, at), sub: rowSub(b, at) }, revision) < 0) damaged = -1;
+    else break;
+  }
+  return damaged;
 }
 
 /**

@@ -1,0 +1,130 @@
+// A damaged row brings no deleted key back, hides no intact row, and does no harm once it is dead.
+import { describe, expect, it } from 'vitest';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { isRow, rowMain } from '../../../../src/store/revlog/format.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { ManualClock, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
+
+const dir = '/data/snap/db';
+const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };
+const keyOf = (main: number): Buffer => Buffer.from(`key/${main}`);
+const tombstoneBytesCount = 38;
+/** Each put has this size, so that one more bit in a length leads to the start of another row. */
+const putBytes = 64;
+
+/** Has the keys 10 to 59, each written at its own number. Revision 40 deletes key 20 instead. */
+class Store {
+  readonly clock = new ManualClock();
+  readonly disk = new MemoryDisk(this.clock);
+  backend: LogBackend;
+
+  constructor() {
+    this.disk.mkdir('/data/snap', 0o700);
+    this.backend = open(this.disk, this.clock, options);
+  }
+
+  static async make(isRewritten: boolean): Promise<Store> {
+    const store = new Store();
+    const { backend, clock } = store;
+    for (let main = 8; main < 60; main++) {
+      const tombstone = main === 40;
+      const key = keyOf(tombstone ? 20 : Math.max(main, 10));
+      const kv = tombstone ? tombstoneBytes(key) : kvBytes(key, main, Buffer.alloc(19, 'v'), 0n);
+      backend.append({ main, sub: 0, tombstone, key, kv, lease: 0n });
+      backend.setConsistentIndex(main, 1);
+    }
+    for (const main of [8, 9]) backend.kill(keyOf(10), { main, sub: 0 });
+    if (isRewritten) await settle(clock, backend.defragment());
+    await settle(clock, backend.close());
+    return store;
+  }
+
+  /** Changes the bytes of a row on the disk. `b` begins with the row. */
+  damage(main: number, change: (b: Buffer) => void): void {
+    const name = this.disk.list(dir).find((n) => n.startsWith('000000001-')) as string;
+    const file = this.disk.open(`${dir}/${name}`, { write: true });
+    const b = Buffer.alloc(file.size());
+    file.read(b, 0);
+    let at = 0;
+    while (!isRow(b[at + 8] as number) || rowMain(b, at) !== main) at += b.readUInt32LE(at + 4);
+    expect(b.readUInt32LE(at + 4)).toBe(main === 40 ? tombstoneBytesCount : putBytes);
+    change(b.subarray(at));
+    file.write(b, 0);
+    file.close();
+  }
+
+  /** Starts after a crash, or after the store was closed. */
+  start(): LogBackend {
+    this.backend.abandon();
+    this.clock.clear();
+    return (this.backend = open(this.disk, this.clock, options));
+  }
+
+  /** Removes key 20 with its tombstone. */
+  async compact(): Promise<void> {
+    this.backend.kill(keyOf(20), { main: 40, sub: 0 });
+    await settle(this.clock, new Promise<void>((resolve) => this.backend.commit(resolve)));
+  }
+
+  /** @throws CorruptError, like a snapshot */
+  scan(): number[] {
+    const scan = this.backend.scan(0, Infinity);
+    const mains: number[] = [];
+    try {
+      for (let row = scan.next(); row !== undefined; row = scan.next()) mains.push(row.main);
+    } finally {
+      scan.close();
+    }
+    return mains;
+  }
+}
+
+const flip =
+  (at: number, mask: number) =>
+  (b: Buffer): void =>
+    void (b[at] = (b[at] as number) ^ mask);
+const left = Array.from({ length: 50 }, (_, i) => i + 10).filter((main) => main !== 20 && main !== 40);
+const tombstoneFlips = Array.from({ length: tombstoneBytesCount }, (_, at) => [1, 0xff].map((mask) => [at, mask] as const)).flat();
+
+describe.each([
+  ['as it was written', false],
+  ['that was rewritten', true],
+])('in a segment %s', { timeout: 60_000 }, (_name, isRewritten) => {
+  it('a tombstone with a wrong byte deletes its key in a new index', async () => {
+    for (const [at, mask] of tombstoneFlips) {
+      const store = await Store.make(isRewritten);
+      // Without a later commit, damage looks like a torn tail.
+      store.start().setConsistentIndex(60, 1);
+      await settle(store.clock, store.backend.close());
+      store.damage(40, flip(at, mask));
+      store.disk.unlink(`${dir}/index.ckpt`);
+      const backend = store.start();
+      expect(backend.visible(keyOf(20), Infinity), `byte ${at}`).toBeUndefined();
+      expect(backend.damagedAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual([[40, 'key/20']]);
+      await store.compact();
+      expect(store.scan(), `byte ${at}`).toEqual(left);
+    }
+  });
+
+  it('a damaged tombstone that a compaction has removed stays removed after a crash', async () => {
+    const changes = [...tombstoneFlips.map(([at, mask]) => flip(at, mask)), (b: Buffer) => void b.fill(0, 8, tombstoneBytesCount)];
+    for (const [i, change] of changes.entries()) {
+      const store = await Store.make(isRewritten);
+      store.damage(40, change);
+      store.start();
+      await store.compact();
+      expect(store.scan(), `change ${i}`).toEqual(left);
+      expect(store.start().latest(keyOf(20)), `change ${i}`).toBeUndefined();
+      expect(store.scan(), `change ${i}`).toEqual(left);
+    }
+  });
+
+  it('a wrong length that leads to a later row hides no rows', async () => {
+    const store = await Store.make(isRewritten);
+    store.damage(20, flip(4, 2 * putBytes));
+    const backend = store.start();
+    await store.compact();
+    expect(store.scan()).toEqual(left);
+    for (const main of left) backend.read(backend.latest(keyOf(main)) as NonNullable<ReturnType<LogBackend['latest']>>);
+  });
+});
