@@ -10,10 +10,10 @@ export class DeadRows {
   readonly #log: LogStore;
   readonly #report: Log;
   /**
-   * Segments in which a rewrite or a kill found damage. They stay as they are, so that their intact
-   * rows can still be read.
+   * Segments in which a rewrite or a kill found damage, with its offset. They stay as they are, so
+   * that their intact rows can still be read. The offset is undefined if no row is known to begin there.
    */
-  readonly #damaged = new Set<string>();
+  readonly #damaged = new Map<string, number | undefined>();
 
   constructor(log: LogStore, report: Log) {
     this.#log = log;
@@ -24,8 +24,9 @@ export class DeadRows {
     return this.#damaged.has(file.path);
   }
 
-  markDamaged(path: string): void {
-    this.#damaged.add(path);
+  /** The segment is not rewritten until the damaged row is repaired or dead. */
+  markDamaged({ path, offset }: CorruptError): void {
+    this.#damaged.set(path, offset);
   }
 
   /**
@@ -39,34 +40,34 @@ export class DeadRows {
   mark(v: IndexVersion): void {
     const file = this.#log.fileOf(v.segment);
     invariant(file !== undefined, 'the segment of a row is there', { segment: v.segment });
-    if (file.original) {
-      this.#log.markDead(file, v.position, v.size);
-    } else {
-      let offset: number | undefined;
+    let offset: number | undefined = v.position;
+    if (!file.original) {
       try {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
         offset = this.leaveDamaged(error, v.sub).offset;
       }
-      if (offset !== undefined) this.#log.markDead(file, offset, v.size);
+    }
+    if (offset !== undefined) {
+      this.#log.markDead(file, offset, v.size);
+      if (this.#damaged.get(file.path) === offset) this.#damaged.delete(file.path);
     }
     this.#log.killsSince?.push(v.main, v.sub);
   }
 
   /**
-   * Handles a damaged row that should be marked as dead. The row is no longer needed, so its
-   * segment stays as it is, and the work continues.
+   * Handles a damaged row that should be marked as dead. The row is no longer needed, so the work
+   * continues. If the row cannot be recognised, its segment stays as it is.
    * @returns offset and key of the row, if they can still be read
    */
   leaveDamaged(error: unknown, sub: number): { readonly offset?: number; readonly key?: Uint8Array | undefined } {
     if (!(error instanceof CorruptError)) throw error;
-    if (!this.#damaged.has(error.path))
-      this.#report.error('a log segment is damaged; it is not rewritten', {
-        path: error.path,
-        offset: error.offset,
-        error: error.message,
-      });
-    this.#damaged.add(error.path);
+    const fields = { path: error.path, offset: error.offset, error: error.message };
+    if (error.key !== undefined) this.#report.warn('a row that is no longer needed is damaged: check the disk', fields);
+    else {
+      if (!this.#damaged.has(error.path)) this.#report.error('a log segment is damaged; it is not rewritten', fields);
+      this.#damaged.set(error.path, undefined);
+    }
     return error.revision?.sub === sub ? { offset: error.offset, key: error.key } : {};
   }
 }

@@ -79,7 +79,7 @@ export class RewriteSchedule {
     if (error instanceof DiskError) housekeeping.rest('segments of the log are not rewritten for now', error);
     else if (error instanceof CorruptError) {
       report.error('a log segment cannot be rewritten', { path: error.path, offset: error.offset, error: error.message });
-      dead.markDamaged(error.path);
+      dead.markDamaged(error);
     } else if (error instanceof SnapshotExpiredError) {
       report.warn('a rewrite was given up', { path: dir, error: error.message });
     } else

@@ -29,12 +29,14 @@ import {
   recordIsSound,
   recordType,
   rowMain,
+  rowMin,
   rowSub,
   segmentName,
   writeKill,
 } from './format.ts';
 import { LogFile, RowDirectory } from './log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from './log-scan.ts';
+import { isOneRecord, nextSound } from './salvage.ts';
 import type { StoreParts } from './store-parts.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
@@ -72,6 +74,9 @@ class Rewrite {
   readonly #free: Buffer[] = [];
   #source = 0;
   #offset = 0;
+  /** Rows of the current file so far, dead or not, and the first damaged one among them. */
+  #rows = 0;
+  #damagedAt: number | undefined;
   #inFlight = 0;
   #unsyncedBytes = 0;
   #scheduled = false;
@@ -129,18 +134,17 @@ class Rewrite {
       return;
     }
     if (this.#offset >= file.end) {
+      // A damaged length may have hidden rows.
+      if (this.#damagedAt !== undefined && this.#rows !== file.rows) throw damagedRecord(file, this.#damagedAt);
       this.#source++;
-      this.#offset = 0;
+      this.#offset = this.#rows = 0;
+      this.#damagedAt = undefined;
       this.#schedule();
       return;
     }
     let b = this.#read(file, Math.min(sliceBytes, file.end - this.#offset));
     const firstBytes = b.readUInt32LE(4);
-    if (firstBytes > b.length) {
-      if (this.#offset + firstBytes > file.end)
-        throw new CorruptError({ path: file.path, offset: this.#offset, what: 'record with a wrong length' });
-      b = this.#read(file, firstBytes);
-    }
+    if (firstBytes > b.length && this.#offset + firstBytes <= file.end) b = this.#read(file, firstBytes);
     this.#copy(file, b);
     this.#schedule();
   }
@@ -164,10 +168,13 @@ class Rewrite {
     while (at + recordHeader <= b.length) {
       const size = b.readUInt32LE(at + 4);
       if (size >= recordHeader && at + size > b.length && start + at + size <= file.end && at > 0) break;
-      if (!recordIsSound(b, at, b.length))
-        throw new CorruptError({ path: file.path, offset: start + at, what: 'record with a wrong checksum' });
+      if (!recordIsSound(b, at, b.length)) {
+        at = this.#passDamaged(file, start + at) - start;
+        continue;
+      }
       const type = b[at + 8] as number;
       if (isRow(type)) {
+        this.#rows++;
         if (!this.#job.snapshot.isDead(file, start + at)) {
           b.copy(out, used, at, at + size);
           this.#out.noteRow(rowMain(b, at), rowSub(b, at), this.#out.end + used, size);
@@ -187,6 +194,19 @@ class Rewrite {
     failpoint('rewriteBeforeBatch');
     if (used > 0) this.#write(out.subarray(0, used), out);
     else this.#free.push(out);
+  }
+
+  /** Passes over a damaged row that is dead. @returns where it ends. @throws CorruptError for all other damage */
+  #passDamaged(file: LogFile, offset: number): number {
+    const { log } = this.#parts;
+    if (!this.#job.snapshot.isDead(file, offset)) throw damagedRecord(file, offset);
+    const read = (from: number, to: number): Buffer => log.readStretch(file, from, to);
+    const next = nextSound(read, log.directoryOf(file), offset, file.end);
+    // A shorter record is no row, and only shares its mark with the next one.
+    if (next - offset < rowMin || !isOneRecord(read(offset, next))) throw damagedRecord(file, offset);
+    this.#rows++;
+    this.#damagedAt ??= offset;
+    return next;
   }
 
   /**
@@ -339,4 +359,8 @@ class Rewrite {
     }
   }
   #failed = false;
+}
+
+function damagedRecord({ path }: LogFile, offset: number): CorruptError {
+  return new CorruptError({ path, offset, what: 'record with a wrong checksum' });
 }

@@ -1,6 +1,7 @@
 // A damaged row brings no deleted key back, hides no intact row, and does no harm once it is dead.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { CorruptError } from '../../../../src/store/backend.ts';
 import { isRow, rowMain } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { ManualClock, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
@@ -125,6 +126,42 @@ describe.each([
     const backend = store.start();
     await store.compact();
     expect(store.scan()).toEqual(left);
+    for (const main of left) backend.read(backend.latest(keyOf(main)) as NonNullable<ReturnType<LogBackend['latest']>>);
+  });
+
+  it('a defragmentation drops a damaged row that is dead', async () => {
+    for (const [at, mask] of tombstoneFlips) {
+      const store = await Store.make(isRewritten);
+      store.damage(40, flip(at, mask));
+      store.start();
+      await store.compact();
+      await settle(store.clock, store.backend.defragment());
+      expect(store.backend.stats.deadBytes, `byte ${at}`).toBe(0);
+      await settle(store.clock, store.backend.close());
+      store.disk.unlink(`${dir}/index.ckpt`);
+      expect(store.start().damagedAtOpen).toEqual([]);
+      expect(store.scan()).toEqual(left);
+    }
+  });
+
+  it('a defragmentation fails while a damaged row is needed, and drops it afterwards', async () => {
+    const store = await Store.make(isRewritten);
+    store.damage(40, flip(35, 1));
+    const backend = store.start();
+    backend.kill(keyOf(20), { main: 20, sub: 0 });
+    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(CorruptError);
+    await store.compact();
+    await settle(store.clock, backend.defragment());
+    expect(backend.stats.deadBytes).toBe(0);
+    expect(store.scan()).toEqual(left);
+  });
+
+  it('a defragmentation drops no row that a damaged dead one seems to contain', async () => {
+    const store = await Store.make(isRewritten);
+    store.damage(20, (b) => void b.fill(0, 0, 4).writeUInt32LE(3 * putBytes, 4));
+    const backend = store.start();
+    await store.compact();
+    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(CorruptError);
     for (const main of left) backend.read(backend.latest(keyOf(main)) as NonNullable<ReturnType<LogBackend['latest']>>);
   });
 });
