@@ -36,7 +36,7 @@ function run(job: StoreBuildJob, log?: Log): Promise<void> {
         return;
       }
       if (answer.helper !== undefined) {
-        helpers.push(startHelper(job, answer.helper));
+        helpers.push(startHelper(job, answer.helper, log));
         return;
       }
       if (answer.error === undefined) resolve();
@@ -50,16 +50,23 @@ function run(job: StoreBuildJob, log?: Log): Promise<void> {
 }
 
 /** Starts another thread for a job. If that fails, the first one does its work. */
-function startHelper(job: StoreBuildJob, helper: HelperSeat): Worker | undefined {
+function startHelper(job: StoreBuildJob, helper: HelperSeat, log: Log | undefined): Worker | undefined {
   const ended = (): void => helperEnded(helper);
+  const failed = (error: unknown): void => {
+    log?.warn('a thread that helps to build the index has failed; another one takes over its work', {
+      path: job.to,
+      error: error instanceof Error ? error.message : String(error),
+    });
+    ended();
+  };
   try {
     const worker = startWorker('build-store', { workerData: { ...job, helper }, transferList: [helper.port] });
     worker.unref();
-    worker.once('error', ended);
+    worker.once('error', failed);
     worker.once('exit', ended);
     return worker;
-  } catch {
-    ended();
+  } catch (error) {
+    failed(error);
     return undefined;
   }
 }

@@ -50,6 +50,8 @@ export class RowSort {
   readonly #place: RowSortPlace;
   readonly #batchBytes: number;
   #batch: RowBatch;
+  /** Why a part had to stay in memory. */
+  #refusal: DiskError | undefined;
   /** Sorted parts. */
   readonly #runs: RowRun[] = [];
   #lastMain = 0;
@@ -99,13 +101,16 @@ export class RowSort {
   }
 
   /**
-   * Writes all entries to temporary files, which then belong to the caller. @returns undefined if the
-   * disk refuses one
+   * Writes all entries to temporary files, which then belong to the caller. @throws DiskError if the
+   * disk has refused one; the others are then removed
    */
-  toFiles(): readonly SortedFile[] | undefined {
+  toFiles(): readonly SortedFile[] {
     if (!this.#batch.isEmpty) this.#endPart();
+    if (this.#refusal !== undefined) {
+      this.close();
+      throw this.#refusal;
+    }
     const files = this.#runs.filter((run) => run instanceof FileRun);
-    if (files.length < this.#runs.length) return undefined;
     this.#runs.length = 0;
     return files.map((run) => run.handOver());
   }
@@ -131,6 +136,7 @@ export class RowSort {
       batch.clear();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
+      this.#refusal = error;
       batch.sort();
       this.#runs.push(batch);
       this.#batch = new RowBatch(this.#batchBytes);

@@ -58,7 +58,7 @@ export class SegmentReading {
   }
 
   /** Answers one job. @throws DiskError */
-  answer(job: SegmentJob | undefined): SegmentRows | readonly SortedFile[] | undefined {
+  answer(job: SegmentJob | undefined): SegmentRows | readonly SortedFile[] {
     if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
     // No other thread reads this segment, so the names of the temporary files are unique.
     this.#sort ??= new RowSort({ batchBytes: sharedBatchBytes, ...this.#place, prefix: `index-sort-from-${job.header.first}` });

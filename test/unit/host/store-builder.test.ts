@@ -1,5 +1,5 @@
 // What a thread of its own builds: a store from a bbolt file, and the index of a store that has none.
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
@@ -65,8 +65,10 @@ describe('the missing index of a store', () => {
     expect(hasCheckpoint(new RealDisk(), dir)).toBe(false);
   });
 
-  it.each([false, true])('is read by two threads if the log is long (the second one is ended: %s)', async (isEnded) => {
-    const [disk, clock, dir] = [new RealDisk(), new RealClock(), join(place.dir, `long-${isEnded}`)];
+  const fates = ['works', 'is ended', ...(existsSync('/dev/full') ? ['finds the disk full'] : [])];
+
+  it.each(fates)('is read by two threads if the log is long (the second one %s)', async (fate) => {
+    const [disk, clock, dir] = [new RealDisk(), new RealClock(), join(place.dir, `long-${fates.indexOf(fate)}`)];
     const options = { ...defaultBackendOptions, disk, clock, log: silentLog, dir };
     const rows = 40_000;
     const builder = buildBackend({ ...options, segmentBytes: 64 * 1024 });
@@ -85,15 +87,20 @@ describe('the missing index of a store', () => {
     const threads: Worker[] = [];
     const started = (worker: Worker): void => {
       threads.push(worker);
-      if (isEnded && threads.length === 2) void worker.terminate();
+      if (threads.length !== 2) return;
+      if (fate === 'is ended') void worker.terminate();
+      if (fate === 'finds the disk full') symlinkSync('/dev/full', join(dir, 'index-sort-from-2-0.tmp'));
     };
+    const errors: unknown[] = [];
+    const log: Log = { ...silentLog, warn: (_message, fields) => void errors.push(fields?.['error'] ?? []) };
     process.on('worker', started);
     try {
-      await indexBuilder({ unsafeNoFsync: true })(dir, silentLog);
+      await indexBuilder({ unsafeNoFsync: true })(dir, log);
     } finally {
       process.off('worker', started);
     }
     expect(threads).toHaveLength(2);
+    expect(errors.flat()).toEqual(fate === 'finds the disk full' ? [expect.stringMatching(/ENOSPC|no space/)] : []);
     const backend = openBackend({ ...options, verify: true });
     expect(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) })).toBe(rows);
     expect(readdirSync(dir).filter((name) => name.endsWith('.tmp'))).toEqual([]);
