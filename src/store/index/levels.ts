@@ -209,8 +209,13 @@ export class Levels {
     const { runs } = this;
     const plan = planMerge(runs);
     if (plan === undefined) return;
-    const keys = runs.slice(plan.from, plan.from + plan.count).reduce((sum, { filter, tree }) => sum + (filter?.keys ?? tree.total()), 0);
+    const keys = runs.slice(plan.from, plan.from + plan.count).reduce((sum, run) => sum + keysMaxOf(run), 0);
     const filter = KeyFilter.create(this.#store, keys, this.#runKeys);
     runs.splice(plan.from, 0, { tree: new Tree(this.#store, 0), filter, bytes: 0, inputs: plan.count });
   }
+}
+
+/** Most keys in a run. A tree counts only its live keys, but a filter has the deleted ones too. */
+function keysMaxOf({ filter, bytes }: Run): number {
+  return filter?.keys ?? Math.ceil(bytes / versionBytes);
 }

@@ -330,6 +330,20 @@ it('the pages that writes change do not grow with the runs that are merged', () 
   expect(dirtyMax).toBeLessThan(80);
 });
 
+it('the filter for a tree of deleted keys has few parts', () => {
+  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
+  const index = new KeyIndex(store, empty, 400_000);
+  for (let i = 1; i <= 10_000; i++) {
+    const key = Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0'));
+    index.append(key, 2 * i, 0, false, 1, i, 40, 0n);
+    index.append(key, 2 * i + 1, 0, true, 1, i, 40, 0n);
+  }
+  const oldest = index.roots.runs?.at(-1)?.filter;
+  expect(oldest?.keys).toBeGreaterThan(4000);
+  expect(oldest?.bounds).toEqual([]);
+  index.verify();
+});
+
 describe('a cursor that may pause', () => {
   it.each([undefined, 20_000])('passes over many keys in several calls, runs of %s bytes', (runBytes) => {
     const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 1 << 22 });
