@@ -196,20 +196,24 @@ export class LogScan implements RowScan {
         continue;
       }
       const type = b[at + 8] as number;
-      if (size < recordHeader || size > left || (check && !recordIsSound(b, at, b.length)) || (isRow(type) && size < rowMin)) {
+      if (size < recordHeader || size > left || (isRow(type) && size < rowMin)) {
+        this.#corrupt(at);
+        continue;
+      }
+      const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
+      const main = isRow(type) ? rowMain(b, at) : undefined;
+      const isSkipped = main === undefined || main < this.#from || this.#snapshot.isDead(file, this.#blockStart + at);
+      const isWanted = !isSkipped && main < this.#to;
+      // Check every record that `next` would not return: its length or type may hide other rows.
+      if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !recordIsSound(b, at, b.length)) {
         this.#corrupt(at);
         continue;
       }
       this.#at = at + size;
-      if (!isRow(type)) continue;
-      const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
-      const main = rowMain(b, at);
-      if (main < this.#from || this.#snapshot.isDead(file, this.#blockStart + at)) continue;
-      if (main >= this.#to) {
-        this.#fileIndex = this.#snapshot.files.length;
-        return -1;
-      }
-      return at;
+      if (isSkipped) continue;
+      if (isWanted) return at;
+      this.#fileIndex = this.#snapshot.files.length;
+      return -1;
     }
   }
 
