@@ -6,6 +6,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { CorruptError } from '../backend.ts';
 import { firstVersion, type KeyedVersion, type KeyIndex } from '../index/key-index.ts';
+import type { LogFile } from './log-file.ts';
 import type { LogStore } from './log-store.ts';
 
 /**
@@ -55,8 +56,24 @@ export class LostRows {
       return undefined;
     }
     const lost = rows.flatMap((row) => this.#damageOf(row) ?? []);
-    if (lost.length === 0) log.rowless.add(file, offset, offset + size);
+    if (lost.length > 0) return lost;
+    // A sector can fail once and be readable afterwards. The scan that met it has missed its rows.
+    if (rows.some((row) => this.#isWithin(row, file, offset, offset + size))) return undefined;
+    log.rowless.add(file, offset, offset + size);
     return lost;
+  }
+
+  /** Whether a row that is needed overlaps the bytes [from, to) of a file, or may do so. */
+  #isWithin({ key, version }: KeyedVersion, file: LogFile, from: number, to: number): boolean {
+    const { log, index } = this.#options;
+    if (log.fileOf(version.segment) !== file || index.find(key, version) === undefined) return false;
+    try {
+      const offset = file.original ? version.position : log.findIn(file, version.main, version.sub)?.offset;
+      return offset === undefined || (offset < to && offset + version.size > from);
+    } catch (error) {
+      if (error instanceof CorruptError) return true;
+      throw error;
+    }
   }
 
   #search(stretch: string, mains: { readonly from: number; readonly to: number }): void {
