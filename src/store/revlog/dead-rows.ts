@@ -5,6 +5,7 @@ import { CorruptError } from '../backend.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
 import type { LogFile } from './log-file.ts';
 import type { LogStore } from './log-store.ts';
+import { isPlaceOf } from './salvage.ts';
 
 export class DeadRows {
   readonly #log: LogStore;
@@ -45,7 +46,9 @@ export class DeadRows {
       try {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
-        offset = this.leaveDamaged(error, v.sub).offset;
+        const damaged = this.leaveDamaged(error).offset;
+        // A mark on another row would hide that one if it can be read again.
+        offset = isPlaceOf((from, to) => this.#log.readStretch(file, from, to), damaged, file.end, v) ? damaged : undefined;
       }
     }
     if (offset !== undefined) {
@@ -58,9 +61,9 @@ export class DeadRows {
   /**
    * Handles a damaged row that should be marked as dead. The row is no longer needed, so the work
    * continues. If the row cannot be recognised, its segment stays as it is.
-   * @returns offset and key of the row, if they can still be read
+   * @returns the error, which has the row's key if that can still be read
    */
-  leaveDamaged(error: unknown, sub: number): { readonly offset?: number; readonly key?: Uint8Array | undefined } {
+  leaveDamaged(error: unknown): CorruptError {
     if (!(error instanceof CorruptError)) throw error;
     const fields = { path: error.path, offset: error.offset, error: error.message };
     if (error.key !== undefined) this.#report.warn('a row that is no longer needed is damaged: check the disk', fields);
@@ -68,6 +71,6 @@ export class DeadRows {
       if (!this.#damaged.has(error.path)) this.#report.error('a log segment is damaged; it is not rewritten', fields);
       this.#damaged.set(error.path, undefined);
     }
-    return error.revision?.sub === sub ? { offset: error.offset, key: error.key } : {};
+    return error;
   }
 }

@@ -37,7 +37,7 @@ import { asideName } from './open-log.ts';
 import { findTail, readCommit } from './recovery.ts';
 import { RowCopier } from './row-copier.ts';
 import { RowReader } from './row-reader.ts';
-import { nextInReplay, rowBetween, wasCommit } from './salvage.ts';
+import { firstRowBytes, isOneRecord, nextInReplay, rowBetween, wasCommit } from './salvage.ts';
 import { RevisionSet } from './revision-set.ts';
 import { sharedBatchBytes, type SegmentRows } from './segment-rows.ts';
 import { type ReadPart, SharedSegments } from './shared-segments.ts';
@@ -223,6 +223,16 @@ export class Replay {
       this.#building = undefined;
     }
     checkpoints.bytesSince = checkpointBytesTimes * options.checkpointBytes;
+    if (options.opensDamaged === true && this.#lostUpTo === 0) this.#recount();
+  }
+
+  /** Earlier damage can have changed the number of rows. Snapshots fail while the store counts another one. */
+  #recount(): void {
+    const { state, options, dir } = this.#parts;
+    if (state.liveRows === this.#versions) return;
+    const fields = { path: dir, rows: this.#versions, counted: state.liveRows };
+    options.log.error('the revision log has other rows than the store counted; keys may be missing, or deleted ones back', fields);
+    state.liveRows = this.#versions;
   }
 
   #readFinished(files: readonly LogFile[], uncached: boolean, shared: SharedSegments | undefined): void {
@@ -304,12 +314,12 @@ export class Replay {
     const next = nextInReplay(file, offset, end, { from: before.main, to: mainMax });
     // A later commit contains everything that this one did.
     if (wasCommit(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
+    const place = partOf(file, b, { at, offset, bytes: next - offset });
     // What follows the record does not belong to its key.
-    const record = withoutWrongByte(partOf(file, b, { at, offset, bytes: next - offset }));
+    const record = withoutWrongByte(place.subarray(0, firstRowBytes(place)));
     const row = rowBetween(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
-      this.damaged.push(new CorruptError({ path, offset, what: `${next - offset} bytes that cannot be recognised` }));
-      this.#lostUpTo = file.last;
+      this.#noteLost(file, offset, next);
       return next;
     }
     const { revision, key } = row;
@@ -317,8 +327,15 @@ export class Replay {
     this.damaged.push(new CorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }));
     const { lease } = keyValueFields(record.subarray(rowValueStart(record, 0)));
     const isTombstone = record[8] === recordType.tombstone;
-    this.#applyRow(file, offset, next - offset, main, sub, isTombstone, { key, lease, version: 0, createRevision: 0 }, note);
+    this.#applyRow(file, offset, record.length, main, sub, isTombstone, { key, lease, version: 0, createRevision: 0 }, note);
+    if (!isOneRecord(place)) this.#noteLost(file, record.length < place.length ? offset + record.length : offset, next);
     return next;
+  }
+
+  /** Reports bytes that may have held any records. */
+  #noteLost(file: LogFile, offset: number, end: number): void {
+    this.damaged.push(new CorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }));
+    this.#lostUpTo = file.last;
   }
 
   #apply(file: LogFile, b: Buffer, at: number, offset: number, note: boolean): void {
@@ -407,7 +424,7 @@ export class Replay {
     try {
       found = log.findRevision(main, sub);
     } catch (error) {
-      const { key } = dead.leaveDamaged(error, sub);
+      const { key } = dead.leaveDamaged(error);
       if (key !== undefined && this.#forget(key, main, sub)) return;
       const indexed = this.#keyInIndex(main, sub);
       if (indexed !== undefined) this.#forget(indexed, main, sub);

@@ -38,9 +38,17 @@ export function nextSound(read: ReadStretch, directory: RowDirectory, damaged: n
   if (head >= recordHeader && next <= bound && (next === end || looksLikeRow(read, next, end) || soundAt(read, next, end)))
     return damaged + provenLength(read(damaged, next));
   const b = read(damaged, bound);
-  for (let at = 1; at + recordHeader <= b.length; at++)
-    if (mayBegin(b, at, end - damaged) && soundAt(read, damaged + at, end, isOwn)) return damaged + at;
+  for (let at = 1; at + recordHeader <= b.length; at++) {
+    if (!mayBegin(b, at, end - damaged)) continue;
+    // If the checksum proves the length, any record may follow.
+    if (differInOneByte(at, head) && isOneRecord(b.subarray(0, at))) return damaged + at;
+    if (soundAt(read, damaged + at, end, isOwn)) return damaged + at;
+  }
   return bound;
+}
+
+function differInOneByte(a: number, b: number): boolean {
+  return [0, 8, 16, 24].some((shift) => ((a ^ b) & ~(0xff << shift)) === 0);
 }
 
 /**
@@ -125,6 +133,31 @@ export function isOneRecord(place: Buffer): boolean {
   const b = Buffer.from(place);
   b.writeUInt32LE(b.length, 4);
   return recordIsSound(b, 0, b.length);
+}
+
+/**
+ * Length of the row with which a damaged place begins. A bad sector usually begins within one row,
+ * and takes further records with it.
+ */
+export function firstRowBytes(place: Buffer): number {
+  const length = place.length < recordHeader ? 0 : place.readUInt32LE(4);
+  return length >= rowMin && length < place.length && !isOneRecord(place) ? length : place.length;
+}
+
+/**
+ * Whether the record at `offset`, where a search for a row met damage, is that row. It may also be
+ * another one in the same bad sector.
+ */
+export function isPlaceOf(read: ReadStretch, offset: number, end: number, row: Revision & { readonly size: number }): boolean {
+  const next = offset + row.size;
+  if (next > end) return false;
+  const record = read(offset, next);
+  const { revision } = damagedRow(record, 0, { from: row.main, to: row.main });
+  if (revision?.sub === row.sub) return true;
+  // Otherwise it must be the only record between the row's neighbours.
+  if (record.readUInt32LE(4) !== row.size || recordIsSound(record, 0, row.size)) return false;
+  const isLater: IsOwn = (b) => !isRow(b[8] as number) || compareRevisions({ main: rowMain(b, 0), sub: rowSub(b, 0) }, row) > 0;
+  return next === end || soundAt(read, next, end, isLater);
 }
 
 /** Whether a damaged record looks like a commit. One byte may be wrong. */
