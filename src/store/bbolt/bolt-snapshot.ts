@@ -53,8 +53,19 @@ export class SnapshotClosedError extends Error {
   }
 }
 
-/** The part of a store's view that a snapshot reads. */
-export type SnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'>;
+/** The store gave other rows than it counts, so the snapshot would restore a wrong state. */
+export class RowCountError extends Error {
+  readonly code = 'row-count';
+
+  constructor(rows: { readonly read: number; readonly counted: number }) {
+    super(
+      `the snapshot would have ${rows.read} rows, but the store counts ${rows.counted}: check the disk, and let the member build its index anew (docs/runbooks/damaged-data.md)`,
+    );
+  }
+}
+
+/** The part of a store's view that a snapshot reads. With `rowCount`, it must get that many rows. */
+export type SnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'> & { readonly rowCount?: number };
 
 /** The same view without the rows up to a revision. */
 export function newerRows(view: SnapshotView, after: number): SnapshotView {
@@ -111,7 +122,7 @@ export class BoltSnapshot {
 
   /**
    * The next piece, which consists of whole pages; undefined at the end. The caller owns it, and
-   * may give it back. @throws SnapshotClosedError, CorruptError
+   * may give it back. @throws SnapshotClosedError, CorruptError, RowCountError
    */
   async next(): Promise<Uint8Array | undefined> {
     this.#layout ??= this.#plan();
@@ -240,6 +251,7 @@ export class BoltSnapshot {
   *#addRows(tree: TreeWriter): Generator<void> {
     const rows = (this.#scan = this.#view.rows({ lent: true, pauses: true }));
     const key = Buffer.alloc(tombstoneKeyBytes);
+    let read = 0;
     let spent = 0;
     for (;;) {
       const row = rows.next();
@@ -248,6 +260,7 @@ export class BoltSnapshot {
         continue;
       }
       if (row === undefined) break;
+      read++;
       writeRevisionKey(key, row.main, row.sub);
       tree.add(key, row.tombstone ? tombstoneKeyBytes : revisionKeyBytes, row.value);
       spent += row.value.length + entryCostBytes;
@@ -257,6 +270,8 @@ export class BoltSnapshot {
     }
     rows.close();
     this.#scan = undefined;
+    const counted = this.#view.rowCount ?? read;
+    if (read !== counted) throw new RowCountError({ read, counted });
   }
 
   *#countRows(tree: TreeWriter): Generator<void> {

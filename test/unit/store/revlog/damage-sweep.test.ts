@@ -1,0 +1,248 @@
+// Whatever is damaged, each reader gives the right answer or reports the damage.
+import { beforeAll, describe, expect, it } from 'vitest';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { CorruptError } from '../../../../src/store/backend.ts';
+import { BoltSnapshot, RowCountError } from '../../../../src/store/bbolt/bolt-snapshot.ts';
+import { isRow, recordType, rowMain } from '../../../../src/store/revlog/format.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+
+const dir = '/data/snap/db';
+const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };
+const sector = 2048;
+/** With this value a row has 512 bytes, so that one more bit in a length leads to another row. */
+const value = Buffer.alloc(466, 'v');
+/** Each key is written twice, so that rows with an even revision can die. */
+const keyOf = (main: number): Buffer => Buffer.from(`key/${main | 1}`);
+const mains = Array.from({ length: 60 }, (_, i) => i + 10);
+const killed = [12, 42, 56];
+const users = [40, 50, 60];
+const live = mains.filter((main) => !killed.includes(main));
+
+interface Place {
+  readonly at: number;
+  readonly size: number;
+  readonly type: number;
+  /** 0 if the record is no row. */
+  readonly main: number;
+}
+
+/** A store of one segment with rows, in which changes of users, kills and commits follow some rows. */
+class Store {
+  readonly clock = new ManualClock();
+  readonly disk = new MemoryDisk(this.clock);
+
+  constructor(files: ReadonlyMap<string, Buffer> = new Map()) {
+    this.disk.mkdir('/data/snap', 0o700);
+    if (files.size > 0) this.disk.mkdir(dir, 0o700);
+    for (const [name, bytes] of files) this.write(0, bytes, name);
+  }
+
+  static async files(isRewritten: boolean): Promise<Map<string, Buffer>> {
+    const store = new Store();
+    const backend = store.open();
+    for (const main of mains) {
+      backend.append({ main, sub: 0, tombstone: false, key: keyOf(main), kv: kvBytes(keyOf(main), main, value, 0n), lease: 0n });
+      if (users.includes(main)) backend.put('authUsers', keyOf(main), Buffer.of(1));
+      if (killed.includes(main - 7)) backend.kill(keyOf(main - 7), { main: main - 7, sub: 0 });
+      backend.setConsistentIndex(main, 1);
+      if (main % 8 === 0) await store.commit(backend);
+    }
+    if (isRewritten) await settle(store.clock, backend.defragment());
+    // Without later commits, damage looks like a torn tail.
+    for (const index of [70, 71]) {
+      backend.setConsistentIndex(index, 1);
+      await store.commit(backend);
+    }
+    await settle(store.clock, backend.close());
+    return new Map(store.disk.list(dir).map((name) => [name, store.read(name)]));
+  }
+
+  get #segment(): string {
+    return this.disk.list(dir).find((name) => name.startsWith('000000001-')) as string;
+  }
+
+  read(name = this.#segment): Buffer {
+    const file = this.disk.open(`${dir}/${name}`, { write: false });
+    const b = Buffer.alloc(file.size());
+    file.read(b, 0);
+    file.close();
+    return b;
+  }
+
+  write(at: number, bytes: Uint8Array, name = this.#segment): void {
+    const file = this.disk.open(`${dir}/${name}`, { write: true, create: true });
+    file.write(bytes, at);
+    file.close();
+  }
+
+  /** The records up to the last row. */
+  records(): Place[] {
+    const b = this.read();
+    const list: Place[] = [];
+    for (let at = 0; list.at(-1)?.main !== mains.at(-1); at += b.readUInt32LE(at + 4)) {
+      const type = b[at + 8] as number;
+      list.push({ at, size: b.readUInt32LE(at + 4), type, main: isRow(type) ? rowMain(b, at) : 0 });
+    }
+    return list.slice(1);
+  }
+
+  flip(at: number, mask: number): void {
+    this.write(at, Buffer.of((this.read()[at] as number) ^ mask));
+  }
+
+  /** @returns a function after which the sector can be read again */
+  lose(at: number): () => void {
+    const bytes = this.read().subarray(at, at + sector);
+    this.write(at, Buffer.alloc(sector));
+    return () => this.write(at, bytes);
+  }
+
+  open(): LogBackend {
+    return open(this.disk, this.clock, options);
+  }
+
+  openWithoutIndex(): LogBackend {
+    this.disk.unlink(`${dir}/index.ckpt`);
+    return this.open();
+  }
+
+  commit(backend: LogBackend): Promise<void> {
+    return settle(this.clock, new Promise<void>((resolve) => backend.commit(resolve)));
+  }
+
+  async snapshot(backend: LogBackend): Promise<Buffer> {
+    const snapshot = new BoltSnapshot({ view: backend.view(), clock: this.clock });
+    const pieces: Uint8Array[] = [];
+    const read = async (): Promise<void> => {
+      for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) pieces.push(piece);
+    };
+    await settle(this.clock, read()).finally(() => snapshot.close());
+    return Buffer.concat(pieces);
+  }
+}
+
+function scan(backend: LogBackend): { readonly rows: number[]; readonly errors: CorruptError[] } {
+  const rows: number[] = [];
+  const errors: CorruptError[] = [];
+  const all = backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) });
+  for (let row = all.next(); row !== undefined; row = all.next()) rows.push(row.main);
+  all.close();
+  return { rows, errors };
+}
+
+/** Offsets of sectors that begin within one row each, behind its key. */
+const sectors = (files: Map<string, Buffer>): number[] =>
+  new Store(files).records().flatMap(({ at, main }) => (main > 0 && main < 62 ? [at + 100] : []));
+
+let written: Map<string, Buffer>;
+let rewritten: Map<string, Buffer>;
+
+beforeAll(async () => {
+  written = await Store.files(false);
+  rewritten = await Store.files(true);
+});
+
+describe('a new index', { timeout: 60_000 }, () => {
+  it('has the records that follow a row with a wrong length', () => {
+    const records = new Store(written).records();
+    const followed = records.filter((r, i) => r.main > 0 && records[i + 1]?.main === 0);
+    expect(followed.map((r) => r.main)).toEqual(expect.arrayContaining(users));
+    for (const { at, main } of followed)
+      for (let bit = 0; bit < 32; bit++) {
+        const store = new Store(written);
+        store.flip(at + 4 + (bit >> 3), 1 << (bit & 7));
+        const backend = store.openWithoutIndex();
+        const where = `row ${main}, bit ${bit}`;
+        expect([backend.entries('authUsers').length, backend.damagedAtOpen.length], where).toEqual([users.length, 1]);
+        expect(scan(backend).rows, where).toEqual(live.filter((other) => other !== main));
+      }
+  });
+
+  it('reports what a lost sector has held besides its first row', () => {
+    for (const at of sectors(written)) {
+      const store = new Store(written);
+      store.lose(at);
+      const backend = store.openWithoutIndex();
+      expect(backend.damagedAtOpen.at(-1)?.what, `offset ${at}`).toMatch('bytes that cannot be recognised');
+      expect(backend.incompleteAtOpen, `offset ${at}`).toEqual(backend.entries('authUsers').length < users.length ? ['authUsers'] : []);
+    }
+  });
+});
+
+describe('a sector that can be read again', { timeout: 60_000 }, () => {
+  it('has all its live rows, although another one died meanwhile', async () => {
+    for (const at of sectors(rewritten)) {
+      const store = new Store(rewritten);
+      const { main } = store.records().findLast((r) => r.at < at + sector && r.main > 0 && r.main % 2 === 0) as Place;
+      const recover = store.lose(at);
+      const backend = store.open();
+      backend.kill(keyOf(main), { main, sub: 0 });
+      recover();
+      expect(scan(backend).rows, `offset ${at}`).toEqual(expect.arrayContaining(live.filter((other) => other !== main)));
+    }
+  });
+
+  it('is read again by the scan that met it, and reported when it fails again', async () => {
+    for (const files of [written, rewritten]) {
+      const store = new Store(files);
+      const { at } = store.records().find((r) => r.main === 25) as Place;
+      const recover = store.lose(at);
+      const backend = store.open();
+      const [error] = scan(backend).errors as [CorruptError];
+      recover();
+      backend.lostRows(error);
+      await turns(store.clock, 5);
+      expect(backend.lostRows(error)).toBeUndefined();
+      store.lose(at);
+      expect(scan(backend).errors).toContainEqual(error);
+    }
+  });
+});
+
+describe('a snapshot', { timeout: 60_000 }, () => {
+  it('is the same with any wrong bit in the head of a dead row', async () => {
+    const healthy = new Store(written);
+    const expected = await healthy.snapshot(healthy.open());
+    const { at } = healthy.records().find((r) => r.main === killed[0]) as Place;
+    for (let bit = 0; bit < 8 * 12; bit++) {
+      const store = new Store(written);
+      store.flip(at + (bit >> 3), 1 << (bit & 7));
+      expect((await store.snapshot(store.open())).equals(expected), `bit ${bit}`).toBe(true);
+    }
+  });
+
+  it('does not measure a commit with a wrong type as a row', async () => {
+    const store = new Store(written);
+    store.flip((store.records().findLast((r) => r.type === recordType.commit) as Place).at + 8, 2);
+    const snapshot = new BoltSnapshot({ view: store.open().view(), clock: store.clock });
+    await expect(settle(store.clock, snapshot.totalBytes())).rejects.toThrow(CorruptError);
+  });
+
+  it('fails while the log has other rows than the store counts, until the index is built anew', async () => {
+    const store = new Store(rewritten);
+    const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
+    const backend = store.open();
+    // The place of this row is unknown, so it cannot be marked as dead.
+    backend.kill(keyOf(28), { main: 28, sub: 0 });
+    recover();
+    await expect(store.snapshot(backend)).rejects.toThrow(RowCountError);
+    await settle(store.clock, backend.close());
+    const anew = store.openWithoutIndex();
+    await store.snapshot(anew);
+    expect(scan(anew).rows).toEqual(live.filter((main) => main !== 28));
+  });
+
+  it('succeeds with a new index, also if a rewrite has kept a row that was not marked as dead', async () => {
+    const store = new Store(rewritten);
+    const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
+    const backend = store.open();
+    for (const main of [28, 64]) backend.kill(keyOf(main), { main, sub: 0 });
+    recover();
+    await settle(store.clock, backend.close());
+    const next = store.open();
+    await settle(store.clock, next.defragment());
+    await settle(store.clock, next.close());
+    await store.snapshot(store.openWithoutIndex());
+  });
+});
