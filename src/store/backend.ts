@@ -150,8 +150,8 @@ export interface RowScan {
 export interface ScanOptions {
   /**
    * Allows `next` to pause. A compaction may leave millions of dead rows in sequence, and skipping
-   * them takes seconds. With this option, a call that has skipped some thousands returns undefined
-   * and sets `isPaused`; the caller continues later.
+   * them takes seconds. With this option, a call that has skipped some thousands, or a megabyte,
+   * returns undefined and sets `isPaused`; the caller continues later.
    */
   readonly pauses?: boolean;
   /**

@@ -24,6 +24,8 @@ const firstBlockBytes = 16 * 1024;
 
 /** Number of records that one call may skip before it pauses: about 1 ms. */
 const passedMax = 2048;
+/** Bytes of skipped records between two pauses. Their checksums take about 1 ms. */
+const skippedBytesMax = 1024 * 1024;
 
 /** The snapshot was given up: it was idle for too long, or the store was closed. */
 export class SnapshotExpiredError extends Error {
@@ -126,6 +128,8 @@ export class LogScan implements RowScan {
   readonly #onCorrupt: ScanOptions['onCorrupt'];
   readonly #pauses: boolean;
   isPaused = false;
+  /** Counted across calls, since callers see only the size of the rows that they get. */
+  #skippedBytes = 0;
 
   /** Takes over one use of the snapshot, and releases it at the end. */
   constructor(store: LogStore, snapshot: LogSnapshot, from: number, to: number, options: ScanOptions & { readonly lent?: boolean } = {}) {
@@ -168,7 +172,8 @@ export class LogScan implements RowScan {
   #advance(check: boolean): number {
     this.isPaused = false;
     for (let passed = 0; ; passed++) {
-      if (passed >= passedMax && this.#pauses) {
+      if (this.#pauses && (passed >= passedMax || this.#skippedBytes >= skippedBytesMax)) {
+        this.#skippedBytes = 0;
         this.isPaused = true;
         return -1;
       }
@@ -210,8 +215,9 @@ export class LogScan implements RowScan {
         continue;
       }
       this.#at = at + size;
-      if (isSkipped) continue;
       if (isWanted) return at;
+      this.#skippedBytes += size;
+      if (isSkipped) continue;
       this.#fileIndex = this.#snapshot.files.length;
       return -1;
     }

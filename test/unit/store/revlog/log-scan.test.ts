@@ -157,3 +157,29 @@ it('takes pauses between very many removed rows, if it is told to, and misses no
   whole.close();
   await settle(clock, backend.close());
 });
+
+it.each([
+  ['in sequence', 16],
+  ['between others', 2],
+])('takes pauses between a few large removed rows %s', async (_, keptEvery) => {
+  const clock = new ManualClock();
+  const disk = new MemoryDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  const backend = open(disk, clock);
+  const mains = Array.from({ length: 31 }, (_, i) => i + 2);
+  const kept = mains.filter((main) => main % keptEvery === 0);
+  const key = Buffer.from('key');
+  for (const main of mains) {
+    const value = Buffer.alloc(kept.includes(main) ? 1 : 400_000);
+    backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, value, 0n), lease: 0n });
+    backend.setConsistentIndex(main, 1);
+  }
+  for (const main of mains) if (!kept.includes(main)) backend.kill(key, { main, sub: 0 });
+  const rows = backend.scan(0, Infinity, { pauses: true });
+  const seen: (number | 'pause')[] = [];
+  for (let row = rows.next(); row !== undefined || rows.isPaused === true; row = rows.next()) seen.push(row?.main ?? 'pause');
+  rows.close();
+  expect(seen.filter((main) => main !== 'pause')).toEqual(kept);
+  expect(seen.length - kept.length).toBe(Math.floor((mains.length - kept.length) / 3));
+  await settle(clock, backend.close());
+});
