@@ -15,6 +15,7 @@ import {
   rowValue,
   sealRecord,
 } from '../../store/revlog/format.ts';
+import { provenLength } from '../../store/revlog/salvage.ts';
 import type { Salvage } from './salvage.ts';
 
 /** Length of an empty `kills` record: its header and a count of 0. */
@@ -39,7 +40,7 @@ export function coverRows(disk: Disk, store: Pick<Backend, 'scan' | 'lastMain'>,
   repeatedly(
     disk,
     () => {
-      const rows = store.scan(reached, store.lastMain);
+      const rows = store.scan(reached, store.lastMain + 1);
       try {
         for (let row = rows.next(); row !== undefined; row = rows.next()) reached = row.main;
       } finally {
@@ -80,6 +81,7 @@ function cover(disk: Disk, { path, offset }: CorruptError): string | undefined {
     const end = file.read(b, offset);
     const length = lengthOf(b, end);
     if (length === undefined) return undefined;
+    b.writeUInt32LE(length, 4);
     const row = describe(b);
     b.fill(0, recordHeader, length);
     sealRecord(b, 0, length, recordType.kills);
@@ -97,7 +99,7 @@ function cover(disk: Disk, { path, offset }: CorruptError): string | undefined {
 function lengthOf(b: Buffer, end: number): number | undefined {
   if (end < emptyKillsBytes) return undefined;
   const said = b.readUInt32LE(4);
-  if (said >= emptyKillsBytes && (said === end || recordIsSound(b, said, end))) return said;
+  if (said >= emptyKillsBytes && (said === end || recordIsSound(b, said, end))) return provenLength(b.subarray(0, said));
   for (let at = emptyKillsBytes; at + recordHeader <= end; at++) {
     // Two bytes of each header are 0, which excludes nearly every position quickly.
     if (b[at + 10] === 0 && b[at + 11] === 0 && recordIsSound(b, at, end)) return at;

@@ -55,7 +55,7 @@ function differInOneByte(a: number, b: number): boolean {
  * Length of the damaged record that seems to fill `place`. A wrong byte in its length can lead to
  * the start of a later record, often so if rows have equal sizes. The checksum then fits a shorter one.
  */
-function provenLength(place: Buffer): number {
+export function provenLength(place: Buffer): number {
   for (let unit = 1; unit <= place.length; unit *= 256) {
     const lowest = place.length - (Math.floor(place.length / unit) % 256) * unit;
     for (let length = lowest; length < place.length; length += unit)

@@ -8,6 +8,7 @@ import { Salvage } from '../../../src/server/offline/salvage.ts';
 import { snapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
 import type { Tool } from '../../../src/server/offline/tool.ts';
 import type { Row } from '../../../src/store/backend.ts';
+import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
 import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
 
 const rows: readonly Row[] = Array.from({ length: 400 }, (_, i) => put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)));
@@ -124,6 +125,60 @@ it.each([
   const within = (held.match(/value (\d+) (?!value \1 )/g) ?? []).length;
   expect(lost).toBeGreaterThanOrEqual(within);
   expect(lost).toBeLessThanOrEqual(within + 2);
+});
+
+describe('a salvage', () => {
+  const dir = '/d/db';
+  const keyOf = (main: number): string => `key${1000 + main}`;
+
+  /** A closed store of revisions 2 to 201. Each row has 128 bytes, and each commit 20 rows and a user. */
+  async function closed(options: { readonly segmentBytes?: number; readonly rewritten?: boolean } = {}): Promise<Disk> {
+    const disk = newDisk();
+    const { clock, log } = toolOn(disk);
+    disk.mkdir(dir, 0o700);
+    const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir, ...options });
+    for (let main = 2; main <= 201; main++) {
+      const key = Buffer.from(keyOf(main));
+      backend.append({ main, sub: 0, tombstone: false, key, kv: put(1, 0, keyOf(main), 'v'.repeat(82)).value, lease: 0n });
+      if (main % 20 !== 1) continue;
+      backend.put('authUsers', Buffer.from(`user${main}`), Buffer.from('u'));
+      await new Promise<void>((resolve) => backend.commit(resolve));
+    }
+    if (options.rewritten === true) {
+      backend.kill(Buffer.from(keyOf(2)), { main: 2, sub: 0 });
+      await backend.defragment();
+    }
+    await backend.close();
+    return disk;
+  }
+
+  /** Changes the first segment. */
+  function damage(disk: Disk, change: (file: Buffer, rowAt: (main: number) => number) => unknown): void {
+    const path = `${dir}/${disk.list(dir).sort()[0] as string}`;
+    const file = load(disk, path);
+    change(file, (main) => file.indexOf(keyOf(main)) - 31);
+    store(disk, path, file);
+  }
+
+  async function salvaged(disk: Disk): Promise<{ lost: number[]; lines: string[] }> {
+    const lines: string[] = [];
+    const tool = { ...toolOn(disk), salvage: new Salvage((line) => lines.push(line)) };
+    await restoreSnapshot(tool, { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
+    const found = keysIn(disk, '/new/member/snap/db');
+    return { lost: Array.from({ length: 200 }, (_, i) => i + 2).filter((main) => !found.includes(main)), lines };
+  }
+
+  it('loses one row to a wrong length that leads to a later row', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.writeUInt32LE(file.readUInt32LE(rowAt(5) + 4) ^ 1024, rowAt(5) + 4));
+    expect(await salvaged(disk)).toEqual({ lost: [5], lines: [expect.stringContaining('(key "key1005", revision 5)')] });
+  });
+
+  it('leaves out a damaged row of the newest revision', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.write('w', rowAt(201) + 100));
+    expect(await salvaged(disk)).toEqual({ lost: [201], lines: [expect.stringContaining('(key "key1201", revision 201)')] });
+  });
 });
 
 describe('a damaged bbolt file', () => {
