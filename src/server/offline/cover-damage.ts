@@ -3,23 +3,27 @@
  * first those that prevent the store from opening, then those of rows. The result is an intact
  * store that every tool can read.
  */
-import type { Disk } from '../../base/disk.ts';
+import type { Disk, DiskFile } from '../../base/disk.ts';
 import { type Backend, CorruptError } from '../../store/backend.ts';
+import { loadCheckpoint } from '../../store/revlog/checkpoint.ts';
 import {
-  isRow,
-  keyValueFields,
+  decodeTrailer,
   recordHeader,
   recordIsSound,
   recordType,
-  rowMain,
-  rowValue,
   sealRecord,
+  segmentName,
+  trailerRecordBytes,
 } from '../../store/revlog/format.ts';
-import { provenLength } from '../../store/revlog/salvage.ts';
+import type { LogBackend } from '../../store/revlog/log-backend.ts';
+import { damagedRow, isOneRecord, provenLength } from '../../store/revlog/salvage.ts';
 import type { Salvage } from './salvage.ts';
 
 /** Length of an empty `kills` record: its header and a count of 0. */
 const emptyKillsBytes = recordHeader + 4;
+/** Length of an empty footer: its header and two counts of 0. */
+const emptyFooterBytes = recordHeader + 8;
+const unknownContent = 'which may have held other writes and deletions';
 /**
  * How far to search for the next intact record when the length of a damaged one is wrong, too: more
  * than any usual request limit.
@@ -27,11 +31,23 @@ const emptyKillsBytes = recordHeader + 4;
 const searchBytesMax = 16 * 1024 * 1024;
 
 /**
+ * Opens the store in `dir`, and reports what it lost besides single records.
  * @param disk  receives the changes.
  * @throws CorruptError when the damage is not in a record; DiskError
  */
-export function openCovered<T>(disk: Disk, open: () => T, salvage: Salvage | undefined): T {
-  return salvage === undefined ? open() : repeatedly(disk, open, salvage);
+export function openCovered(disk: Disk, dir: string, open: () => LogBackend, salvage: Salvage | undefined): LogBackend {
+  if (salvage === undefined) return open();
+  const durable = loadCheckpoint(disk, dir).loaded?.state.end;
+  const store = repeatedly(disk, open, salvage);
+  if (durable !== undefined) {
+    // The store cuts off a damaged last commit with its records, since a member has them in its WAL.
+    const path = `${dir}/${segmentName(durable.segment, durable.segment, 0)}`;
+    const offset = disk.stat(path)?.bytes ?? Infinity;
+    const what = `the last commit is damaged; the store ends at revision ${store.lastMain}, without later writes`;
+    if (offset < durable.offset) salvage.leftOut(new CorruptError({ path, offset, what }));
+  }
+  for (const bucket of store.incompleteAtOpen) salvage.incomplete(bucket);
+  return store;
 }
 
 /** Reads all rows once, and covers damaged ones. @throws like `openCovered` */
@@ -73,23 +89,54 @@ function repeatedly<T>(disk: Disk, work: () => T, salvage: Salvage): T {
  * @returns a description of the record, as far as it is known; undefined when nothing could be
  * covered
  */
-function cover(disk: Disk, { path, offset }: CorruptError): string | undefined {
+function cover(disk: Disk, error: CorruptError): string | undefined {
+  const { path, offset } = error;
   if (disk.stat(path)?.isDirectory !== false) return undefined;
   const file = disk.open(path, { write: true });
   try {
-    const b = Buffer.alloc(Math.max(0, Math.min(searchBytesMax, file.size() - offset)));
+    // No record begins at the last byte: this is how a missing trailer is reported.
+    if (offset === file.size() - 1) return coverEnd(file);
+    const footer = footerBehind(file, offset);
+    const b = Buffer.alloc(Math.max(0, Math.min(searchBytesMax, (footer ?? file.size()) - offset)));
     const end = file.read(b, offset);
-    const length = lengthOf(b, end);
-    if (length === undefined) return undefined;
-    b.writeUInt32LE(length, 4);
-    const row = describe(b);
-    b.fill(0, recordHeader, length);
-    sealRecord(b, 0, length, recordType.kills);
-    file.write(b.subarray(0, length), offset);
+    if (end < emptyKillsBytes) return undefined;
+    // If no intact record follows, the trailer or the scan may know where the rows of the file end.
+    const length = lengthOf(b, end) ?? (offset + end === footer ? end : (error.size ?? b.readUInt32LE(4)));
+    if (length < emptyKillsBytes || length > end) return undefined;
+    const place = b.subarray(0, length);
+    const row = describe(place);
+    place.fill(0, recordHeader);
+    sealRecord(place, 0, length, recordType.kills);
+    file.write(place, offset);
     return row;
   } finally {
     file.close();
   }
+}
+
+/** Offset of the footer, if the file has a trailer and the footer begins after `offset`. */
+function footerBehind(file: DiskFile, offset: number): number | undefined {
+  const b = Buffer.alloc(trailerRecordBytes);
+  file.read(b, Math.max(0, file.size() - b.length));
+  const footer = decodeTrailer(b)?.footer;
+  return footer !== undefined && footer > offset ? footer : undefined;
+}
+
+/** Ends a rewritten file that lost its footer and trailer with an empty footer, after its last intact record. */
+function coverEnd(file: DiskFile): string {
+  const b = Buffer.alloc(file.size());
+  file.read(b, 0);
+  let at = 0;
+  for (;;) {
+    const length = recordIsSound(b, at, b.length) ? b.readUInt32LE(at + 4) : lengthOf(b.subarray(at), b.length - at);
+    if (length === undefined) break;
+    at += length;
+  }
+  const footer = Buffer.alloc(emptyFooterBytes);
+  sealRecord(footer, 0, footer.length, recordType.footer);
+  file.truncate(at);
+  file.write(footer, at);
+  return `; all from offset ${at} on, ${unknownContent}`;
 }
 
 /**
@@ -107,11 +154,13 @@ function lengthOf(b: Buffer, end: number): number | undefined {
   return undefined;
 }
 
-function describe(b: Buffer): string {
-  if (!isRow(b[8] as number)) return '';
-  try {
-    return ` (key ${JSON.stringify(Buffer.from(keyValueFields(rowValue(b, 0)).key).toString('utf8'))}, revision ${rowMain(b, 0)})`;
-  } catch {
-    return '';
-  }
+/** Names the row with which a damaged place begins, and says if that is not all. */
+function describe(place: Buffer): string {
+  const isOne = isOneRecord(place);
+  const record = Buffer.from(place);
+  if (isOne) record.writeUInt32LE(record.length, 4);
+  const { key, revision } = damagedRow(record, 0, { from: 1, to: Infinity });
+  if (key === undefined || revision === undefined) return `; ${place.length} bytes, ${unknownContent}`;
+  const row = ` (key ${JSON.stringify(Buffer.from(key).toString('utf8'))}, revision ${revision.main})`;
+  return isOne ? row : `${row}; ${place.length} bytes, ${unknownContent}`;
 }

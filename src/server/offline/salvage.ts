@@ -2,7 +2,7 @@
  * Counts and reports damaged data that a tool skips (`--skip-corrupt`). Each damage counts once,
  * however often the store is read.
  */
-import type { CorruptError } from '../../store/backend.ts';
+import type { BucketName, CorruptError } from '../../store/backend.ts';
 import type { BoltError } from '../../store/bbolt/bolt-reader.ts';
 
 export type Damage = CorruptError | BoltError;
@@ -27,6 +27,11 @@ export class Salvage {
 
   get count(): number {
     return this.#seen.size;
+  }
+
+  /** Reports a bucket that lost entries in one of the damaged places. */
+  incomplete(bucket: BucketName): void {
+    this.#tell(`entries of ${bucket}; check them`);
   }
 
   /** @param row  what is known of the row */

@@ -83,7 +83,7 @@ async function openRevisionLog(tool: Tool, dir: string, locked: boolean): Promis
       dir,
       opensDamaged: tool.salvage !== undefined,
     };
-    const backend = openCovered(overlay, () => openBackend(options), tool.salvage);
+    const backend = openCovered(overlay, dir, () => openBackend(options), tool.salvage);
     if (tool.salvage !== undefined) coverRows(overlay, backend, tool.salvage);
     const view = backend.view();
     return {

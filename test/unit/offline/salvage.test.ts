@@ -8,6 +8,7 @@ import { Salvage } from '../../../src/server/offline/salvage.ts';
 import { snapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
 import type { Tool } from '../../../src/server/offline/tool.ts';
 import type { Row } from '../../../src/store/backend.ts';
+import { trailerRecordBytes } from '../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
 import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
 
@@ -145,7 +146,9 @@ describe('a salvage', () => {
       await new Promise<void>((resolve) => backend.commit(resolve));
     }
     if (options.rewritten === true) {
-      backend.kill(Buffer.from(keyOf(2)), { main: 2, sub: 0 });
+      const key = Buffer.from(keyOf(2));
+      backend.append({ main: 202, sub: 0, tombstone: false, key, kv: put(202, 0, keyOf(2), 'v').value, lease: 0n });
+      backend.kill(key, { main: 2, sub: 0 });
       await backend.defragment();
     }
     await backend.close();
@@ -178,6 +181,48 @@ describe('a salvage', () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.write('w', rowAt(201) + 100));
     expect(await salvaged(disk)).toEqual({ lost: [201], lines: [expect.stringContaining('(key "key1201", revision 201)')] });
+  });
+
+  it('names the right key when the wrong byte is in it', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.write('7', rowAt(5) + 37));
+    expect(await salvaged(disk)).toEqual({ lost: [5], lines: [expect.stringContaining('(key "key1005", revision 5)')] });
+  });
+
+  it('says that a sector held more than the row in which it begins', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.fill(0, rowAt(5) + 100, rowAt(5) + 612));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost).toEqual([5, 6, 7, 8, 9]);
+    expect(lines).toEqual([expect.stringContaining('(key "key1005", revision 5); 640 bytes, which may have held other writes')]);
+  });
+
+  it('names a bucket that lost entries', async () => {
+    const disk = await closed();
+    disk.unlink(`${dir}/index.ckpt`);
+    damage(disk, (file) => file.write('XXXX', file.indexOf('user41')));
+    expect((await salvaged(disk)).lines).toContain('entries of authUsers; check them');
+  });
+
+  it('says where the store ends when its last commit is lost', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.fill(0, rowAt(201) + 128));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost[0]).toBe(182);
+    expect(lines).toEqual([expect.stringContaining('the last commit is damaged; the store ends at revision 181')]);
+  });
+
+  it.each([
+    { rewritten: false, kept: 0 },
+    { rewritten: true, kept: 0 },
+    { rewritten: true, kept: trailerRecordBytes },
+  ])('gets past the lost end of a segment: %o', async ({ rewritten, kept }) => {
+    const disk = await closed({ segmentBytes: 8192, rewritten });
+    damage(disk, (file) => file.fill(0, file.length - 512, file.length - kept));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost.length).toBeGreaterThan(rewritten ? 1 : 0);
+    expect(lost.length).toBeLessThanOrEqual(5);
+    expect(lines.join()).toContain('may have held other writes');
   });
 });
 
