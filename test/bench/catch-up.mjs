@@ -22,13 +22,15 @@ const puts = (member, total, flags, signal) =>
     signal,
   );
 
-async function besidePuts(leader, work) {
+/** `prepare` runs under the same load, but is not measured. */
+async function besidePuts(leader, work, prepare) {
   const end = new AbortController();
   const client = library().connect({ endpoints: [leader.endpoint] });
   const load = puts(leader, putsPerSecond * secondsMax, ['--conns=8', '--clients=200', `--rate=${putsPerSecond}`], end.signal);
   try {
     await client.get('probe');
     await Promise.race([load, sleep(settleMs)]);
+    await prepare?.();
     return await beside(client, probeMs, async () => void (await work()));
   } finally {
     end.abort();
@@ -47,6 +49,19 @@ export const catchUp = (count) => ({
       await away.stop('SIGKILL');
       await puts(leader, count(50_000), ['--conns=20', '--clients=200']);
       return besidePuts(leader, () => m.startOne(away));
+    },
+  },
+  // What the start alone takes under that load: the member has missed nothing when its process begins.
+  'catch-up-start-alone': {
+    members: 3,
+    async run(m) {
+      const leader = await leaderOf(m);
+      const away = m.members.find((other) => other !== leader);
+      return besidePuts(
+        leader,
+        () => m.startOne(away),
+        () => away.stop('SIGTERM'),
+      );
     },
   },
   'catch-up-empty': {
