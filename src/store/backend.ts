@@ -44,9 +44,9 @@ export interface Version extends Revision {
 }
 
 /** A version and its key. */
-export interface KeyVersion {
+export interface KeyVersion<V extends Version = Version> {
   readonly key: Uint8Array;
-  readonly version: Version;
+  readonly version: V;
 }
 
 /** A position in the index, which is sorted by key, with the newest version of each key first. */

@@ -8,7 +8,17 @@
  */
 import { compareBytes, emptyBytes, equalBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
-import type { BucketName, CursorOptions, KeyRange, NewestVersion, Revision, ShowValue, VersionCursor, VersionPlace } from '../backend.ts';
+import type {
+  BucketName,
+  CursorOptions,
+  KeyRange,
+  KeyVersion,
+  NewestVersion,
+  Revision,
+  ShowValue,
+  VersionCursor,
+  VersionPlace,
+} from '../backend.ts';
 import { bucketNumber } from '../bucket-numbers.ts';
 import { ForwardCursor, PointCursor } from './cursors.ts';
 import { Levels } from './levels.ts';
@@ -30,10 +40,7 @@ import {
   writePayload,
 } from './version-cell.ts';
 
-export interface KeyedVersion {
-  readonly key: Uint8Array;
-  readonly version: IndexVersion;
-}
+export type KeyedVersion = KeyVersion<IndexVersion>;
 
 /** A version that will be removed. */
 interface VersionCell {
