@@ -42,7 +42,9 @@ export function nextSound(read: ReadStretch, directory: RowDirectory, damaged: n
     if (!mayBegin(b, at, end - damaged)) continue;
     // If the checksum proves the length, any record may follow.
     if (differInOneByte(at, head) && isOneRecord(b.subarray(0, at))) return damaged + at;
-    if (soundAt(read, damaged + at, end, isOwn)) return damaged + at;
+    // A value full of small numbers passes `mayBegin` at many positions, and each checksum is long.
+    const isLikely = isRow(b[at + 8] as number) ? b[at + recordHeader + 8] === 0x5f : wasCommit(b, at);
+    if (isLikely && soundAt(read, damaged + at, end, isOwn)) return damaged + at;
   }
   return bound;
 }

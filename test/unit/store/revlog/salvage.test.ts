@@ -114,3 +114,17 @@ describe('behind a damaged record', () => {
     expect(next(quoted, 0, directory, () => false)).toBe(behind);
   });
 });
+
+it('the search behind a damaged row does not checksum its value again and again, when that is full of small numbers', () => {
+  const value = Buffer.alloc(100_000);
+  for (let at = 0; at < value.length; at += 4) value.writeUInt32LE(at % 8 === 0 ? 1 + ((at / 8) % 4) : 10_000, at);
+  const damaged = recordOf(5, 0, 'numbers', value).fill(0, 0, 512);
+  const log = Buffer.concat([damaged, recordOf(6, 0, 'next')]);
+  let bytesRead = 0;
+  const read = (from: number, to: number): Buffer => {
+    bytesRead += to - from;
+    return log.subarray(from, to);
+  };
+  expect(nextSound(read, new RowDirectory(), 0, log.length)).toBe(damaged.length);
+  expect(bytesRead).toBeLessThan(2 * log.length);
+});
