@@ -6,7 +6,7 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beside, etcdctl, library, tool } from './loads.mjs';
-import { sleep, top } from './members.mjs';
+import { Cluster, sleep, top } from './members.mjs';
 import { steadyPuts } from './steady-puts.mjs';
 
 const value = randomBytes(512).toString('hex');
@@ -20,6 +20,8 @@ const updatesPerSecond = 2000;
 const compactions = 6;
 /** The store is filled in this many parts, whose rates tell whether writes slow down. */
 const parts = 15;
+/** Number of turns in which the member and an empty one write a part. */
+const turns = 10;
 /** Of the keys, one in this many is updated again and again. */
 const hotEvery = 15;
 const deadRows = 30_000;
@@ -48,6 +50,33 @@ async function fill(m, client, { folder = 'random', from = 0, to, order = scatte
   await Promise.all(Array.from({ length: writers }, write));
   const seconds = (performance.now() - begun) / 1000;
   return { 'keys/s': (to - from) / seconds, 'KB/key': ((m.writtenMB() - before) * 1000) / (to - from) };
+}
+
+/**
+ * Writes a part of the keys, in turn with an empty member that writes the first part. So the ratio of
+ * their rates holds even if the machine's speed changes during the fill.
+ */
+async function fillBesideEmpty(m, client, { from, to }) {
+  const empty = new Cluster(m.kind, { dir: m.dir });
+  let other;
+  try {
+    await empty.start();
+    other = library().connect({ endpoints: [empty.endpoints] });
+    const count = to - from;
+    const upTo = (turn) => Math.round((count * turn) / turns);
+    const before = m.writtenMB();
+    let [seconds, emptySeconds] = [0, 0];
+    for (let turn = 0; turn < turns; turn++) {
+      const [first, end] = [upTo(turn), upTo(turn + 1)];
+      emptySeconds += (end - first) / (await fill(empty, other, { from: first, to: end }))['keys/s'];
+      seconds += (end - first) / (await fill(m, client, { from: from + first, to: from + end }))['keys/s'];
+    }
+    const writtenKB = (m.writtenMB() - before) * 1000;
+    return { 'keys/s': count / seconds, '% of an empty one': (100 * emptySeconds) / seconds, 'KB/key': writtenKB / count };
+  } finally {
+    await other?.close();
+    await empty.remove();
+  }
 }
 
 async function compact(client, physical = true) {
@@ -95,7 +124,7 @@ export const steps = {
   async fill({ m, client, keys, phase }) {
     const upTo = (part) => Math.round((keys * part) / parts);
     for (let part = 1; part <= parts; part++)
-      await phase(`random ${part}`, () => fill(m, client, { from: upTo(part - 1), to: upTo(part) }));
+      await phase(`random ${part}`, () => fillBesideEmpty(m, client, { from: upTo(part - 1), to: upTo(part) }));
     await phase('ordered', () => fill(m, client, { folder: 'ordered', to: upTo(1), order: inOrder }));
   },
   async compaction({ m, client, keys, phase }) {
