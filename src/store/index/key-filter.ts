@@ -13,13 +13,18 @@ import { compareBytes } from '../../base/bytes.ts';
 import { inlineKeyMax, pageBytes, pageType } from './page-format.ts';
 import { frameBase, frameChunk, type PageStore } from './page-store.ts';
 
-/** With 12 bits a key and 7 of them set, one search in 240 finds a key that is not there. */
-const bitsPerKey = 12;
+/**
+ * With 12 bits a key and 7 of them set, one search in 240 finds a key that is not there, and reads the
+ * tree in vain. With 20 it is one in 3,000, so a filter gets these if it is small beside the cache.
+ */
+const bitsPerKeyMin = 12;
+const bitsPerKeyMax = 20;
+const smallShare = 1 / 8;
 const bitsSet = 7;
 const blockBytes = 64;
 /** The first block of a page has its header, and is not used. */
 const blocksPerPage = pageBytes / blockBytes - 1;
-const keysPerPage = (blocksPerPage * blockBytes * 8) / bitsPerKey;
+const bitsPerPage = blocksPerPage * blockBytes * 8;
 
 /** The state of a filter in a checkpoint. */
 export interface FilterState {
@@ -49,7 +54,7 @@ export class KeyFilter {
     this.#store = store;
     this.#pages = [...pages];
     this.#partKeys = partKeys;
-    this.#partPages = pagesFor(partKeys);
+    this.#partPages = pages.length / (bounds.length + 1);
     this.keys = keys;
     const decoded = bounds.map((bound) => Buffer.from(bound, 'base64'));
     this.#boundBytes = Buffer.concat(decoded);
@@ -63,7 +68,9 @@ export class KeyFilter {
    */
   static create(store: PageStore, keysMax: number, partKeysMax = keysMax): KeyFilter {
     const partKeys = keysMax <= partKeysMax ? keysMax : Math.ceil(keysMax / Math.ceil(keysMax / partKeysMax));
-    return new KeyFilter(store, { pages: new Array<number>(pagesFor(partKeys)).fill(0), bounds: [], partKeys, keys: 0 });
+    const bitsPerKey = Math.max(bitsPerKeyMin, Math.min(bitsPerKeyMax, (store.cacheBytes * 8 * smallShare) / keysMax));
+    const partPages = Math.max(1, Math.ceil((partKeys * bitsPerKey) / bitsPerPage));
+    return new KeyFilter(store, { pages: new Array<number>(partPages).fill(0), bounds: [], partKeys, keys: 0 });
   }
 
   get state(): FilterState {
@@ -211,10 +218,6 @@ function hasBits(store: PageStore, frame: number, hash: number): boolean {
   for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = roll(dice))
     if (((b[block + (dice >>> 26)] as number) & (1 << ((dice >>> 23) & 7))) === 0) return false;
   return true;
-}
-
-function pagesFor(keys: number): number {
-  return Math.max(1, Math.ceil(keys / keysPerPage));
 }
 
 /** Offset of a key's block in its page. The page depends on the high bits of the hash. */

@@ -16,7 +16,7 @@ import { Tree } from './tree.ts';
 /**
  * The only tree is given up when the index has this many times the size of the cache, and …
  */
-const cacheTimes = 2;
+const cacheTimes = 1.5;
 /**
  * … one write in four has to write another page. With keys in order, that is one in forty at any
  * size, and one tree is best.

@@ -4,8 +4,9 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { type FilterState, hashKey, KeyFilter } from '../../../../src/store/index/key-filter.ts';
 import { PageStore } from '../../../../src/store/index/page-store.ts';
 
-const makeStore = (): PageStore =>
-  PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 1 << 20 });
+/** The filters of these tests are not small beside the default size. */
+const makeStore = (cacheBytes = 1 << 18): PageStore =>
+  PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes });
 /** Keys in the order of their numbers. */
 const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace/${String(i).padStart(6, '0')}`);
 const has = (filter: KeyFilter, key: Buffer): boolean => filter.has(key, hashKey(key));
@@ -27,12 +28,12 @@ it('keys are hashed by MurmurHash3', () => {
 });
 
 describe('a filter', () => {
-  const keys = Array.from({ length: 20_000 }, (_, i) => keyOf(2 * i));
+  const keys = Array.from({ length: 24_000 }, (_, i) => keyOf(2 * i));
 
   it.each([
     [Infinity, 1],
-    [5300, 4],
-    [2500, 8],
+    [8500, 3],
+    [2700, 9],
   ])('with at most %d keys in a part knows each of its keys, and few others', (partKeys, parts) => {
     const store = makeStore();
     const filter = KeyFilter.create(store, keys.length, partKeys);
@@ -42,9 +43,15 @@ describe('a filter', () => {
     const again = new KeyFilter(store, JSON.parse(JSON.stringify(filter.state)) as FilterState);
     expect(keys.every((key) => has(again, key))).toBe(true);
     expect(count(keys.length, (i) => has(again, keyOf(2 * i + 1)))).toBeLessThan(keys.length / 150);
-    expect([again.keys, again.state.bounds.length + 1, store.livePages]).toEqual([keys.length, parts, 8]);
+    expect([again.keys, again.state.bounds.length + 1, store.livePages]).toEqual([keys.length, parts, 9]);
     again.free();
     expect(store.livePages).toBe(0);
+  });
+
+  it('that is small beside the cache takes more room, and errs less often', () => {
+    const filter = KeyFilter.create(makeStore(1 << 20), keys.length);
+    fill(filter, keys);
+    expect(count(keys.length, (i) => has(filter, keyOf(2 * i + 1)))).toBeLessThan(keys.length / 1500);
   });
 
   it('with too many keys still knows them all', () => {
@@ -55,12 +62,12 @@ describe('a filter', () => {
 
   it('frees the parts before a key, and still knows the keys from there on', () => {
     const store = makeStore();
-    const filter = KeyFilter.create(store, keys.length, 2500);
+    const filter = KeyFilter.create(store, keys.length, 2400);
     fill(filter, keys);
-    for (let from = 0; from < keys.length; from += 1250) {
+    for (let from = 0; from < keys.length; from += 1200) {
       filter.freeBefore(keys[from] as Buffer);
       expect(keys.slice(from).every((key) => has(filter, key))).toBe(true);
-      expect(store.livePages).toBe(8 - Math.floor(from / 2500));
+      expect(store.livePages).toBe(10 - Math.floor(from / 2400));
     }
   });
 
