@@ -240,7 +240,7 @@ it('a store with a damaged row is not used, and leaves nothing', async () => {
   expect(d.outcomes).toMatchObject([{ refusal: { kind: 'save', text: expect.stringContaining('checksum') } }]);
   // What had arrived before is kept for a while.
   while (r.clock.turn());
-  expect([r.disk.list('snap'), r.inbox.held]).toEqual([[], { format: 1, index: 5, isBusy: false, files: {} }]);
+  expect([r.disk.list('snap'), r.inbox.held]).toEqual([[], { format: 1, index: 6, isBusy: false, files: {} }]);
 });
 
 it('nothing goes on after the end of the member', async () => {
