@@ -176,16 +176,12 @@ class WatchSession {
   #cancel(request: WatchCancelRequest): void {
     const wireId = exactIdOf(request);
     const aliased = this.#aliases?.get(BigInt(wireId));
-    const hubId = aliased ?? (typeof wireId === 'number' ? wireId : undefined);
+    // The hub's negative ids are aliases, which a client's negative id must not reach.
+    const hubId = aliased ?? (typeof wireId === 'number' && wireId >= 0 ? wireId : undefined);
     if (hubId === undefined || !this.#stream.cancel(hubId)) return;
-    this.#forget(hubId);
-    this.#send(controlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
-  }
-
-  #forget(hubId: number): void {
-    const wireId = this.#special.get(hubId)?.wireId;
     this.#special.delete(hubId);
-    if (wireId !== undefined) this.#aliases?.delete(BigInt(wireId));
+    this.#aliases?.delete(BigInt(wireId));
+    this.#send(controlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
   }
 
   /**
@@ -235,7 +231,8 @@ class WatchSession {
     const special = this.#special.size === 0 ? undefined : this.#special.get(id);
     const wireId = special?.wireId ?? id;
     if (d.compactRev !== 0) {
-      this.#forget(id);
+      // The alias stays, since the id is in use until the client cancels it.
+      this.#special.delete(id);
       // As in etcd, this header has no revision.
       this.#send(controlMessage(this.#context.header(0), wireId, { canceled: true, compactRevision: d.compactRev }));
     } else if (d.events.length === 0) this.#send(controlMessage(this.#context.header(d.rev), wireId, {}));

@@ -99,8 +99,6 @@ describe('a watcher', () => {
       await until(() => w.got.at(-1)?.canceled === true);
       expect(w.got.at(-1)).toMatchObject({ watchId, canceled: true, compactRevision: 4, header: { revision: 0 } });
     }
-    // A negative id is free again at once.
-    expect(await create('a', { watchId: -3 })).toMatchObject({ watchId: -3, created: true, canceled: false });
   });
 });
 
@@ -183,6 +181,27 @@ it('how long messages take is told by their kind', async () => {
   stream.send({ createRequest: { key: utf8('a'), startRevision: 1 } });
   await until(() => got.at(-1)?.compactRevision === 3);
   expect(told).toEqual(['control', 'progress', '1 events', '1 events', 'control', 'control']);
+});
+
+describe('a watch id below zero', () => {
+  it('cancels no watcher that has another id', async () => {
+    await create('a', { watchId: -7 });
+    w.stream.send({ cancelRequest: { watchId: -2 } });
+    expect((await create('b')).created).toBe(true);
+    expect(await eventsOf(() => write((txn) => txn.put(utf8('a'), utf8('1'), 0n)), 1)).toEqual(['-7: put a']);
+  });
+
+  it('stays in use after a compaction until it is cancelled, and then progress is answered again', async () => {
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    await new Promise((resolve) => services.member.kv.compact(3, resolve));
+    await create('a');
+    await create('a', { watchId: -7, startRevision: 1 });
+    await until(() => w.got.some((m) => m.watchId === -7 && m.compactRevision === 3));
+    expect((await create('a', { watchId: -7 })).cancelReason).toContain('duplicate');
+    expect(await ask({ cancelRequest: { watchId: -7 } })).toMatchObject({ watchId: -7, canceled: true });
+    expect(await ask({ progressRequest: {} })).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(await create('a', { watchId: -7 })).toMatchObject({ watchId: -7, canceled: false });
+  });
 });
 
 describe('refused', () => {
