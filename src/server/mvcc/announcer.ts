@@ -36,16 +36,23 @@ export const untoldBytesMax = 1 << 20;
 const longRoundMs = 5;
 export const restMsMax = 100;
 
+/** Pairs of a change and a watcher that `mayOwe` compares at most; they take some 0.2 ms. */
+const comparedPairsMax = 2500;
+
+type Hub = Pick<WatchHub, 'answerProgress' | 'enter' | 'previous' | 'send'>;
+
 interface Revision {
   readonly changes: readonly Change[];
   readonly rev: number;
 }
 
+const noRevisions: readonly Revision[] = [];
+
 /** Tells a watcher what it wants of the news. Returns the number of events. */
 type Tell = (w: Watcher) => number;
 
 export class Announcer {
-  readonly #hub: Pick<WatchHub, 'enter' | 'previous' | 'send'>;
+  readonly #hub: Hub;
   readonly #synced: WatchMatcher<Watcher>;
   readonly #clock: Clock;
   readonly #turns: Turns;
@@ -61,11 +68,11 @@ export class Announcer {
   #untoldChanges = 0;
   #untoldBytes = 0;
   #work: Work | undefined;
-  /** First revision of what `#work` tells. */
-  #toldFrom = Infinity;
+  /** The revisions of the current round. */
+  #telling: readonly Revision[] = noRevisions;
   #rest: Timer | undefined;
 
-  constructor(hub: Pick<WatchHub, 'enter' | 'previous' | 'send'>, synced: WatchMatcher<Watcher>, clock: Clock) {
+  constructor(hub: Hub, synced: WatchMatcher<Watcher>, clock: Clock) {
     this.#hub = hub;
     this.#synced = synced;
     this.#clock = clock;
@@ -74,7 +81,20 @@ export class Announcer {
 
   /** The first revision that some synced watchers have not been told of yet; otherwise Infinity. */
   get owedRev(): number {
-    return Math.min(this.#toldFrom, this.#untold[0]?.rev ?? Infinity);
+    return (this.#telling[0] ?? this.#untold[0])?.rev ?? Infinity;
+  }
+
+  /** Whether a watcher of the stream waits for an event. Also true if finding out takes too long. */
+  mayOwe({ watchers }: WatchStream): boolean {
+    let compared = 0;
+    for (const { changes, rev } of [...this.#telling, ...this.#untold])
+      for (const change of changes) {
+        compared += Math.max(watchers.size, 1);
+        if (compared > comparedPairsMax) return true;
+        const key = latin1(change.key);
+        for (const w of watchers.values()) if (rev >= w.nextRev && covers(w, key)) return true;
+      }
+    return false;
   }
 
   /** Whether so much waits to be told that nothing more may be written. */
@@ -141,7 +161,7 @@ export class Announcer {
       return 1;
     };
     if (found.length > watchersPerStep) {
-      this.#toldFrom = rev;
+      this.#telling = [{ changes: [change], rev }];
       this.#begin(this.#tell(found.slice(), tell));
     } else for (const w of found) tell(w);
   }
@@ -181,18 +201,19 @@ export class Announcer {
     do {
       const beganMs = this.#clock.mono();
       yield* round;
+      this.#telling = noRevisions;
+      yield* this.#hub.answerProgress();
       tookMs = this.#clock.mono() - beganMs;
       round = this.#round();
     } while (this.#untold.length > 0 && (tookMs <= longRoundMs || this.isFull));
     this.#work = undefined;
-    this.#toldFrom = Infinity;
     if (tookMs > longRoundMs) this.#rest = this.#clock.after(Math.min(3 * tookMs, restMsMax), this.#goOn);
   }
 
   /** Tells each watcher of all revisions that wait. */
   *#round(): Work {
     const revisions = this.#untold;
-    this.#toldFrom = revisions[0]?.rev ?? Infinity;
+    this.#telling = revisions;
     this.#untold = [];
     this.#untoldChanges = 0;
     this.#untoldBytes = 0;
@@ -242,8 +263,12 @@ export class Announcer {
     this.#untold = [];
     this.#turns.close();
     this.#work = undefined;
-    this.#toldFrom = Infinity;
+    this.#telling = noRevisions;
   }
+}
+
+function covers(w: Watcher, key: string): boolean {
+  return w.single ? key === w.keyText : key >= w.keyText && (w.endText === '' || key < w.endText);
 }
 
 /**

@@ -27,6 +27,16 @@ export const victimRetryMs = 10;
  */
 const watchersPerStep = 64;
 
+/** Progress requests of one stream that wait for their answers. A further one replaces the last. */
+export const waitingProgressMax = 16;
+
+/** The progress requests of a stream that are not answered yet. */
+interface ProgressRequests {
+  /** The store's revision at each request, in order. */
+  revs: number[];
+  readonly answer: (rev: number) => void;
+}
+
 /** The parts of the store that the hub uses. */
 export interface HistorySource {
   readonly backend: Backend;
@@ -56,6 +66,7 @@ export class WatchHub {
    * deliveries were made. The next turn continues.
    */
   readonly #postponed = new Set<WatchStream>();
+  readonly #progressRequests = new Map<WatchStream, ProgressRequests>();
   readonly #announcer: Announcer;
   #retryTimer: Timer | undefined;
   #watchers = 0;
@@ -184,6 +195,43 @@ export class WatchHub {
       this.#store.damaged(error);
       return undefined;
     }
+  }
+
+  /**
+   * Answers a progress request with at least the current revision, as etcd does. If the announcer
+   * still owes events to the stream, the answer follows them. There is no answer unless it is true
+   * for all watchers of the stream; the client then has to ask again.
+   */
+  askProgress(stream: WatchStream, answer: (rev: number) => void): void {
+    const requests = this.#progressRequests.get(stream) ?? { revs: [], answer };
+    if (requests.revs.length === waitingProgressMax) requests.revs.pop();
+    requests.revs.push(this.rev);
+    this.#progressRequests.set(stream, requests);
+    this.#answerDue(stream, requests);
+  }
+
+  /** For the announcer, after each round: answers the progress requests that waited for it. */
+  *answerProgress(): Work {
+    if (this.#progressRequests.size === 0) return;
+    // A copy, so that new requests cannot delay the next round.
+    for (const stream of [...this.#progressRequests.keys()]) {
+      const requests = this.#progressRequests.get(stream);
+      if (requests !== undefined) this.#answerDue(stream, requests);
+      yield;
+    }
+  }
+
+  #answerDue(stream: WatchStream, requests: ProgressRequests): void {
+    const isReplaced = this.#restores > 0;
+    // Watchers of other keys need not wait for the announcer.
+    if (!isReplaced && this.owesEvents && !this.#announcer.mayOwe(stream))
+      for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
+    const { progressRev } = stream;
+    const dueRev = isReplaced ? Infinity : Math.max(progressRev, this.toldRev);
+    const waited = requests.revs.length;
+    requests.revs = requests.revs.filter((rev) => rev > dueRev);
+    if (requests.revs.length === 0) this.#progressRequests.delete(stream);
+    if (progressRev > 0) for (let due = waited - requests.revs.length; due > 0; due--) requests.answer(progressRev);
   }
 
   /** Puts a watcher into the group for its next revision: synced, or waiting for a pass. */
@@ -349,6 +397,7 @@ export class WatchHub {
   /** Called by `WatchStream.close`. */
   closed(stream: WatchStream): void {
     this.#streams.delete(stream);
+    this.#progressRequests.delete(stream);
     this.#blocked.delete(stream);
     this.#postponed.delete(stream);
     this.#turns.run(this.#removeAll(stream));

@@ -123,7 +123,7 @@ class WatchSession {
     if (request === undefined) return;
     if (request.createRequest !== undefined) this.#create(request.createRequest);
     else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest);
-    else if (request.progressRequest !== undefined) this.#progress();
+    else if (request.progressRequest !== undefined) this.#stream.hub.askProgress(this.#stream, this.#progress);
   }
 
   #create(request: WatchCreateRequest): void {
@@ -184,14 +184,11 @@ class WatchSession {
     this.#send(controlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
   }
 
-  /**
-   * Answers a progress request only if the answer is true for all watchers; otherwise the client
-   * has to ask again.
-   */
-  #progress(): void {
-    const rev = this.#stream.progressRev;
-    if (rev > 0) this.#send(controlMessage(this.#context.header(rev), invalidWatchId, {}));
-  }
+  /** Answers a progress request, possibly in a later turn than the request. */
+  readonly #progress = (rev: number): void => {
+    this.#gathered?.flush();
+    this.#send(controlMessage(this.#context.header(rev), invalidWatchId, {}));
+  };
 
   #startProgressTimer(): void {
     if (this.#progressTimer !== undefined) return;

@@ -1,7 +1,7 @@
 // Revisions that are written, or told of, in several turns, and what a receiver does while it is told.
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { untoldBytesMax, untoldChangesMax } from '../../../src/server/mvcc/announcer.ts';
-import { victimRetryMs } from '../../../src/server/mvcc/watch-hub.ts';
+import { victimRetryMs, waitingProgressMax } from '../../../src/server/mvcc/watch-hub.ts';
 import type { WatchStream } from '../../../src/server/mvcc/watch-stream.ts';
 import { bytes, eventText, everything, Harness, keyRange, watchOptions } from './harness.ts';
 
@@ -288,6 +288,37 @@ describe('more watchers of a key than one turn can tell', () => {
       false,
     ]);
     for (const events of got.values()) expect(events).toEqual(['k=1@2']);
+  });
+
+  test('do not delay the progress of other keys, which never goes back', () => {
+    const [crowd, other] = [open('a'), open('b')];
+    for (let i = 0; i < 200; i++) watch(crowd);
+    watch(other, {}, keyRange('a', 'k'));
+    put('1', 10);
+    h.put('k', '2');
+    const answers: number[] = [];
+    h.store.watchers.askProgress(other, (rev) => answers.push(rev));
+    expect([answers, other.progressRev, h.store.watchers.toldRev]).toEqual([[3], 3, 1]);
+    h.put('b', '3');
+    h.clock.settle();
+    expect([answers, got.get('b0')]).toEqual([[3], ['b=3@4']]);
+  });
+
+  test('get the answer to a progress request after the events before it, while writes go on', () => {
+    const [stream, closed] = [open('a'), open('b')];
+    for (let i = 0; i < 200; i++) watch(stream);
+    watch(closed);
+    const answers: [rev: number, events: number | undefined][] = [];
+    const ask = (of: WatchStream): void => h.store.watchers.askProgress(of, (rev) => answers.push([rev, got.get('a199')?.length]));
+    put('1', 10);
+    ask(stream);
+    h.put('k', '2');
+    ask(closed);
+    closed.close();
+    for (let i = 0; i < 100; i++) ask(stream);
+    expect(answers).toEqual([]);
+    h.clock.settle();
+    expect(answers).toEqual([[2, 1], ...new Array<number[]>(waitingProgressMax - 1).fill([3, 2])]);
   });
 
   test('keep the order when the store does not wait for them', () => {

@@ -224,6 +224,11 @@ describe.each([1, 2, 3, 4])('seed %d', (seed) => {
         if (watch?.watcher?.stream.requestProgress(watch.watcher.id) === true) bookmarks++;
       } else if (kind < 83) {
         for (const { stream, byId } of streams) {
+          const askedAt = h.store.currentRev;
+          h.store.watchers.askProgress(stream, (rev) => {
+            for (const watch of byId.values()) if (!watch.cancelled && watch.compactRev === 0) expectSame(watch.seen, watch.expected(rev));
+            expect(rev).toBeGreaterThanOrEqual(askedAt);
+          });
           const { progressRev } = stream;
           if (progressRev === 0) continue;
           bookmarks++;
@@ -251,6 +256,7 @@ describe.each([1, 2, 3, 4])('seed %d', (seed) => {
       }
     }
     if (behind > 0 && leader !== undefined) {
+      h.clock.settle(() => !h.store.watchers.owesEvents);
       h.backend = leader.backend.copy({ clock: h.clock, journal: true });
       h.store.restore(h.backend);
     }

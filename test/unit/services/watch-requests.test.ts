@@ -263,6 +263,22 @@ describe('progress', () => {
     expect((await create('a')).created).toBe(true);
   });
 
+  it('includes every write before the request, also while thousands of watchers are told', async () => {
+    const { watchers } = services.member.kv;
+    const crowd = watchers.open(() => true);
+    const options = { key: utf8('a'), end: undefined, startRev: 0, filterPut: false, filterDelete: false, prevKv: false };
+    for (let i = 0; i < 50_000; i++) crowd.watch(options, 0);
+    const idle = services.stream(Watch.watch);
+    await ask({ createRequest: { key: utf8('b') } }, idle);
+    await create('a');
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    for (const { stream } of [w, idle]) stream.send({ progressRequest: {} });
+    await until(() => [w, idle].every(({ got }) => got.some((m) => m.watchId === -1)));
+    expect(idle.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(w.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(w.got.flatMap(events)).toEqual(['put a', 'put a']);
+  });
+
   it('is told to who wants it, when it saw nothing for an interval', async () => {
     const clock = new TestClock();
     services = new Services({ clock, config: { watchProgressNotifyMs: 10_000 } });
