@@ -51,6 +51,22 @@ export const catchUp = (count) => ({
       return besidePuts(leader, () => m.startOne(away));
     },
   },
+  // The same without a start: the process was paused, and has compiled its code before.
+  'catch-up-paused': {
+    members: 3,
+    async run(m) {
+      const leader = await leaderOf(m);
+      const away = m.members.find((other) => other !== leader);
+      const load = () => puts(leader, count(50_000), ['--conns=20', '--clients=200']);
+      await load();
+      away.child.kill('SIGSTOP');
+      await load();
+      return besidePuts(leader, () => {
+        away.child.kill('SIGCONT');
+        return away.untilHealthy();
+      });
+    },
+  },
   // What the start alone takes under that load: the member has missed nothing when its process begins.
   'catch-up-start-alone': {
     members: 3,

@@ -82,9 +82,12 @@ export class Member {
     this.child = spawn(program, words, { stdio: ['ignore', log, log] });
     this.exited = new Promise((r) => this.child.once('exit', r));
   }
-  async run(command) {
-    const begun = performance.now();
+  run(command) {
     this.spawn(command);
+    return this.untilHealthy();
+  }
+  async untilHealthy() {
+    const begun = performance.now();
     while (!(await this.isHealthy())) {
       if (!this.runs)
         throw new Error(
