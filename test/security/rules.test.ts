@@ -22,7 +22,7 @@ import { buildConfig } from '../../src/server/config/build-config.ts';
 import { readOptions } from '../../src/server/config/options.ts';
 import { PeerClient } from '../../src/server/peer/peer-client.ts';
 import { askVersion } from '../../src/server/peer/questions.ts';
-import { connectionsFor } from '../../src/server/start/listeners.ts';
+import { connectionsFor } from '../../src/server/start/descriptors.ts';
 import { identityOf } from '../../src/server/proxy/identity.ts';
 import { ServiceContext } from '../../src/server/services/context.ts';
 import { registerServices } from '../../src/server/services/services.ts';

@@ -18,6 +18,7 @@ import type { Store } from '../mvcc/store.ts';
 import type { RevisionTimes } from '../observe/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type { ServerOptions } from '../server.ts';
+import { openSegmentsFor } from './descriptors.ts';
 import { NeededRowsError } from './needed-rows.ts';
 import { BackendSlot } from '../../store/backend-slot.ts';
 import { type Backend, type BucketName, CorruptError } from '../../store/backend.ts';
@@ -81,6 +82,7 @@ export class CurrentStore {
     return openBackend({
       ...defaultBackendOptions,
       cacheBytes: config.backendCacheBytes,
+      openSegmentsMax: openSegmentsFor(server.figures?.maxFds() ?? 0),
       ...server.sizes?.store,
       disk: this.#disk,
       clock: server.runtimeFigures?.turns.measured(clock, 'store') ?? clock,

@@ -2,12 +2,13 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
+import { connectionsFor } from './descriptors.ts';
 import type { Undo } from './undo.ts';
 import type { Log } from '../../base/log.ts';
 import { HandlerTable } from '../../wire/call.ts';
 import type { HttpHandler, UpgradeHandler } from '../../wire/http.ts';
 import { plainText, respond } from '../../wire/http-answers.ts';
-import { defaultWireLimits, limitsAsked, type WireLimits } from '../../wire/limits.ts';
+import { limitsAsked, type WireLimits } from '../../wire/limits.ts';
 import type { TlsFiles } from '../../host/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { Listener, ListenerTls } from '../../wire/listener.ts';
@@ -327,22 +328,4 @@ export function wireLimits(config: ServerConfig, figures?: ProcessFigures): Wire
     connectionsMax: connectionsFor(descriptors),
     recvMessageBytesMax: config.maxRequestBytes + 512 * 1024,
   };
-}
-
-/** File descriptors reserved for the log, the store and peers, as in etcd. */
-const reservedDescriptors = 150;
-
-/**
- * The number of client connections for which there are enough file descriptors. `descriptors` is 0
- * when unknown.
- */
-export function connectionsFor(descriptors: number): number {
-  if (descriptors <= 0) return defaultWireLimits.connectionsMax;
-  return Math.max(
-    1,
-    Math.min(
-      defaultWireLimits.connectionsMax,
-      descriptors > 2 * reservedDescriptors ? descriptors - reservedDescriptors : descriptors >> 1,
-    ),
-  );
 }

@@ -89,6 +89,8 @@ export interface LogBackendOptions extends BackendOptions {
   readonly opensDamaged?: boolean;
   /** Starts a thread that helps to read the whole log when the index has to be built anew. */
   readonly startSegmentHelper?: () => SegmentHelper;
+  /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */
+  readonly openSegmentsMax?: number;
   /** Replaces the constant of this name. */
   readonly uncachedBytesMin?: number;
 }

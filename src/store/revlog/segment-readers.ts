@@ -8,10 +8,10 @@
 import { DiskError, type Disk, type DiskFile } from '../../base/disk.ts';
 
 /**
- * Maximum number of open segments, which is enough for a store of 6 GiB. The member reserves 150
- * descriptors for itself, including those of the log and the index.
+ * Number of segments that may always be open, which is enough for a store of 6 GiB. The member
+ * reserves 150 descriptors for itself, including those of the log and the index.
  */
-const openMaxDefault = 96;
+export const openSegmentsMin = 96;
 
 /** Errors of `open` after which closing another file may help. */
 const tooManyOpen = new Set(['EMFILE', 'ENFILE']);
@@ -24,7 +24,7 @@ export class SegmentReaders {
   /** Position at which the next search for a file to close begins. */
   #hand = 0;
 
-  constructor(disk: Disk, openMax = openMaxDefault) {
+  constructor(disk: Disk, openMax = openSegmentsMin) {
     this.#disk = disk;
     this.#openMax = openMax;
   }

@@ -77,7 +77,7 @@ export class StoreParts {
     const stat = disk.stat(dir);
     if (stat !== undefined && !stat.isDirectory) throw new BackendFormatError(dir, 'not a revision log directory');
     if (stat === undefined) makeDirs(disk, dir, 0o700);
-    this.readers = new SegmentReaders(disk);
+    this.readers = new SegmentReaders(disk, options.openSegmentsMax);
     const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged: options.opensDamaged === true });
     // Check this before anything is created, so that the next start finds the same.
     if (opened.fresh && disk.stat(`${dir}/${checkpointName}`) !== undefined)

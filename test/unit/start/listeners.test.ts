@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../src/base/log.ts';
 import type { ServerConfig } from '../../../src/server/config/config.ts';
 import type { ProcessFigures } from '../../../src/server/observe/server-metrics.ts';
-import { connectionsFor, openPeerTls, openTls, reservePorts, wireLimits } from '../../../src/server/start/listeners.ts';
+import { openPeerTls, openTls, reservePorts, wireLimits } from '../../../src/server/start/listeners.ts';
 import type { Undo } from '../../../src/server/start/undo.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { configOf as parsedConfig } from '../bootstrap/harness.ts';
@@ -81,11 +81,6 @@ it('certificates are opened only where something is served by TLS', async () => 
     await expect(openTls(configOf({ [list]: [plain, 'https://127.0.0.1:2'], clientTls }), silentLog)).rejects.toThrow('/none');
   for (const given of [{ certFile: '/none' }, { keyFile: '/none' }])
     await expect(openPeerTls(configOf({ peerTls: { ...base.peerTls, ...given } }), silentLog)).rejects.toThrow();
-});
-
-it('clients leave descriptors to the log, the store and peers', () => {
-  // Unknown; few; up to twice what is kept back half of them; then all but that.
-  expect([-1, 0, 1, 2, 300, 301, 302, 1024, 1 << 20].map(connectionsFor)).toEqual([20_000, 20_000, 1, 1, 150, 151, 152, 874, 20_000]);
 });
 
 describe('what clients may ask for', () => {

@@ -48,6 +48,25 @@ async function write(backend: LogBackend, clock: ManualClock, from: number, to: 
   }
 }
 
+it('no more segments are open than the caller allows', async () => {
+  const clock = new ManualClock();
+  const disk = makeDisk(clock);
+  const backend = open(disk, clock, { openSegmentsMax: 2 });
+  const keys = Array.from({ length: 400 }, (_, i) => Buffer.from(`key${i}`));
+  for (const [i, key] of keys.entries()) {
+    backend.append({ main: i + 2, sub: 0, tombstone: false, key, kv: kvBytes(key, i + 2, Buffer.alloc(300), 0n), lease: 0n });
+    if (i % 20 === 0) await turns(clock, 15);
+  }
+  await settle(clock, backend.close());
+  const again = open(disk, clock, { openSegmentsMax: 2 });
+  const rows = again.scan(0, Infinity);
+  while (rows.next() !== undefined);
+  expect(again.stats.segments).toBeGreaterThan(5);
+  // The last segment is open for writing.
+  expect(disk.held.filter((name) => name.endsWith('.seg'))).toHaveLength(3);
+  again.abandon();
+});
+
 describe('nothing is left open', () => {
   it.each<[string, (backend: LogBackend, clock: ManualClock, disk: WatchedDisk) => Promise<unknown>]>([
     ['after an orderly end', (b, clock) => settle(clock, b.close())],
