@@ -30,6 +30,9 @@ import { hex16 } from '../wal/format.ts';
 /** Buckets that must be completely readable for a start: access control and membership. */
 const indispensable: readonly BucketName[] = ['auth', 'authRoles', 'authUsers', 'members', 'members_removed'];
 
+/** Pause between two looks at whether all watchers have been told, ms. */
+const toldLookMs = 1;
+
 export interface CurrentStoreOptions {
   readonly server: ServerOptions;
   readonly paths: DataPaths;
@@ -155,7 +158,7 @@ export class CurrentStore {
 
   /** Resolves when the watchers have the events of the last change, which they read from this store. */
   async #allTold({ watchers }: StoreReaders['kv']): Promise<void> {
-    while (watchers.owesEvents) await new Promise<void>((resolve) => void this.#options.server.clock.defer(resolve));
+    while (watchers.owesEvents) await new Promise<void>((resolve) => void this.#options.server.clock.after(toldLookMs, resolve));
   }
 
   /** Applies `--bootstrap-defrag-threshold-megabytes`. */
