@@ -560,9 +560,9 @@ export class Member implements MemberFacade, ReadyEvents {
 
   // Calls from the ready loop (`ReadyEvents`).
 
-  feed(): void {
+  feed(mayWait: boolean): void {
     this.#ids.passTime(this.clock.wall());
-    this.proposals.feed();
+    this.proposals.feed(mayWait);
     this.reads.feed();
   }
 

@@ -19,7 +19,8 @@
  * After a restart, entries up to the backend's consistent index are not applied again (D-6).
  *
  * One turn of the event loop handles everything that arrived since the last one, so that requests
- * which arrive together share one write and one sync.
+ * which arrive together share one write and one sync. While a leader writes, new proposals wait for
+ * the end of that write, as they would in the WAL. So they also share one message to each follower.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -125,8 +126,10 @@ export interface ReadyEvents {
   /**
    * Called before the loop asks raft for a Ready: pass everything that was gathered in this turn to
    * raft.
+   *
+   * @param mayWait  proposals may wait for the next call, which follows when a write has ended
    */
-  feed(): void;
+  feed(mayWait: boolean): void;
   softState(state: SoftState): void;
   readStates(states: readonly ReadState[]): void;
   /** Called when a turn begins to apply entries. */
@@ -189,6 +192,8 @@ export class ReadyLoop {
   readonly #peerProposals: PeerProposals;
   /** Readys whose writes are in progress, oldest first. */
   #pending: Pending[] = [];
+  /** Whether proposals may be waiting for the end of a write. */
+  #proposalsWait = false;
   /** True while a failpoint sleeps: no Ready is taken, and raft gets no ticks. */
   #held = false;
   /**
@@ -410,8 +415,13 @@ export class ReadyLoop {
     }
     if (inbox.length > 0) this.#logSender.look();
     this.#peerProposals.retry(this.#lastTick, false);
-    this.#options.events.feed();
+    this.#feed(this.#pending.length > 0 && this.#raft.state === StateType.Leader && !this.#raft.isLone);
     this.#drain();
+  }
+
+  #feed(mayWait: boolean): void {
+    this.#proposalsWait = mayWait;
+    this.#options.events.feed(mayWait);
   }
 
   /**
@@ -535,6 +545,7 @@ export class ReadyLoop {
       saved?.();
       failpointThen('raftAfterSave', () => {
         this.#durable(pending);
+        if (this.#proposalsWait && !this.#stopped) this.#feed(false);
         this.#drain();
       });
     });

@@ -40,6 +40,8 @@ let stepResult: StepResult;
 let counts: { stepped: number; ticks: number; feeds: number; cancelled: number };
 /** What the loop tells of other than by steps: ends of slices, late heartbeats, own snapshots, the log. */
 let told: string[];
+/** What the last call to feed raft has allowed. */
+let proposalsWait: boolean;
 let lead: bigint;
 let isLone: boolean;
 let firstIndex: number;
@@ -175,7 +177,10 @@ function build(
     defer: (fn) => void deferred.push(fn),
   };
   const events: ReadyEvents = {
-    feed: () => void counts.feeds++,
+    feed: (mayWait) => {
+      counts.feeds++;
+      proposalsWait = mayWait;
+    },
     softState: () => void steps.push('softState'),
     readStates: () => void steps.push('readStates'),
     sliceBegins: (ms) => void told.push(`slice at ${ms}`),
@@ -671,6 +676,43 @@ it('a proposal of another member that nobody takes waits for the next tick, or t
   lead = 3n;
   turn();
   expect(counts.stepped).toBe(3);
+});
+
+describe('proposals during a write', () => {
+  function turnDuringWrite(): void {
+    readies.push(ready({ token: 1, entries: [entry(1)] }));
+    turn();
+    expect(proposalsWait).toBe(false);
+    loop.wake();
+    turn();
+  }
+
+  it('wait at a leader until that write ends, although another one has begun', () => {
+    turnDuringWrite();
+    readies.push(ready({ token: 2, entries: [entry(2)] }));
+    loop.wake();
+    turn();
+    expect(proposalsWait).toBe(true);
+    answer('wal 1');
+    expect(proposalsWait).toBe(false);
+  });
+
+  it('are not forgotten when the last follower is removed meanwhile', () => {
+    turnDuringWrite();
+    expect(proposalsWait).toBe(true);
+    isLone = true;
+    answer('wal 1');
+    expect(proposalsWait).toBe(false);
+  });
+
+  it.each([
+    ['a follower', () => (state = StateType.Follower)],
+    ['a member alone', () => (isLone = true)],
+  ])('do not wait at %s', (_, become) => {
+    become();
+    turnDuringWrite();
+    expect(proposalsWait).toBe(false);
+  });
 });
 
 describe('the hard state', () => {
