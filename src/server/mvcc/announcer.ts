@@ -168,12 +168,14 @@ export class Announcer {
 
   #add(changes: readonly Change[], rev: number): void {
     if (changes.length === 0) return;
-    // A caller that did not wait, such as a member that stops, waits here.
-    if (this.isFull) this.#finish();
+    const wasFull = this.isFull;
     this.#untold.push({ changes, rev });
     this.#untoldChanges += changes.length;
     for (const { key, kv } of changes) this.#untoldBytes += key.length + kv.length;
-    if (this.#work === undefined && (this.#rest === undefined || this.isFull)) this.#goOn();
+    // A caller that did not wait, such as a member that stops, waits here. The store already has
+    // this revision, so it must count as owed before a progress request is answered.
+    if (wasFull) this.#finish();
+    else if (this.#work === undefined && (this.#rest === undefined || this.isFull)) this.#goOn();
   }
 
   #begin(first: Work): void {

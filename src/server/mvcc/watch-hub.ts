@@ -222,16 +222,16 @@ export class WatchHub {
   }
 
   #answerDue(stream: WatchStream, requests: ProgressRequests): void {
-    const isReplaced = this.#restores > 0;
+    const isAnnouncing = this.owesEvents && this.#restores === 0;
+    const isOwed = isAnnouncing && this.#announcer.mayOwe(stream);
     // Watchers of other keys need not wait for the announcer.
-    if (!isReplaced && this.owesEvents && !this.#announcer.mayOwe(stream))
-      for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
+    if (isAnnouncing && !isOwed) for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
     const { progressRev } = stream;
-    const dueRev = isReplaced ? Infinity : Math.max(progressRev, this.toldRev);
     const waited = requests.revs.length;
-    requests.revs = requests.revs.filter((rev) => rev > dueRev);
-    if (requests.revs.length === 0) this.#progressRequests.delete(stream);
-    if (progressRev > 0) for (let due = waited - requests.revs.length; due > 0; due--) requests.answer(progressRev);
+    requests.revs = requests.revs.filter((rev) => rev > progressRev);
+    // A request may outlast a round: a new watcher is ahead of the others until the next one ends.
+    if (!isOwed || requests.revs.length === 0) this.#progressRequests.delete(stream);
+    for (let due = waited - requests.revs.length; due > 0; due--) requests.answer(progressRev);
   }
 
   /** Puts a watcher into the group for its next revision: synced, or waiting for a pass. */

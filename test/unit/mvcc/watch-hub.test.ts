@@ -321,6 +321,30 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(answers).toEqual([[2, 1], ...new Array<number[]>(waitingProgressMax - 1).fill([3, 2])]);
   });
 
+  test('get the answer to a progress request although a watcher is added after a later write', () => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    const answers: [rev: number, events: number | undefined][] = [];
+    put('1', 10);
+    h.store.watchers.askProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
+    h.put('k', '2');
+    watch(stream);
+    h.clock.settle();
+    expect(answers).toEqual([[3, 2]]);
+  });
+
+  test('get no progress answer before its events when a writer does not wait for them', () => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    const answers: [rev: number, events: number | undefined][] = [];
+    put('1', 10);
+    h.put('k', 'v'.repeat(untoldBytesMax));
+    h.store.watchers.askProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
+    h.put('k', '3');
+    h.clock.settle();
+    expect(answers).toEqual([[4, 3]]);
+  });
+
   test('keep the order when the store does not wait for them', () => {
     const stream = open('a');
     for (let i = 0; i < 400; i++) watch(stream);
