@@ -37,7 +37,7 @@ const filterNoPut = 0;
 const filterNoDelete = 1;
 
 export function registerWatch(context: ServiceContext): void {
-  const shared = { encoder: new EventEncoder(), turns: new Turns(context.member.clock), gathering: 0 };
+  const shared = { encoder: new EventEncoder(), turns: new Turns(context.member.clock), gathering: 0, compacted: 0 };
   context.stream(exactWatch, (scope) => {
     new WatchSession(context, scope, shared);
   });
@@ -49,6 +49,8 @@ interface Shared {
   readonly turns: Turns;
   /** Number of streams with `GatheredEvents`. */
   gathering: number;
+  /** Number of watchers that a compaction ended and whose ids are still in use. */
+  compacted: number;
 }
 
 /** A watcher's special options. Stored only for watchers that have some. */
@@ -64,8 +66,7 @@ interface Special {
 class WatchSession {
   readonly #context: ServiceContext;
   readonly #scope: StreamScope<WatchRequest, WatchResponse>;
-  readonly #encoder: EventEncoder;
-  readonly #turns: Turns;
+  readonly #shared: Shared;
   readonly #stream: WatchStream;
   readonly #special = new Map<number, Special>();
   /**
@@ -74,6 +75,8 @@ class WatchSession {
    */
   #aliases: Map<bigint, number> | undefined;
   #nextAlias = -2;
+  /** This stream's part of `Shared.compacted`. */
+  #compacted = 0;
   #progressTimer: Timer | undefined;
   /** Undefined if the client wants each event at once. */
   readonly #gathered: GatheredEvents | undefined;
@@ -86,8 +89,7 @@ class WatchSession {
   constructor(context: ServiceContext, scope: StreamScope<WatchRequest, WatchResponse>, shared: Shared) {
     this.#context = context;
     this.#scope = scope;
-    this.#encoder = shared.encoder;
-    this.#turns = shared.turns;
+    this.#shared = shared;
     this.#stream = context.member.kv.watchers.open((d) => this.#deliver(d));
     const { call } = scope;
     const gatherMs = gatherMsOf(call.metadata);
@@ -105,6 +107,7 @@ class WatchSession {
     call.onDrain = () => this.#drained();
     scope.onOver(() => {
       this.#progressTimer?.cancel();
+      this.#countCompacted(-this.#compacted);
       this.#stream.close();
     });
   }
@@ -132,9 +135,7 @@ class WatchSession {
     const { key, end } = watchRange(request.key, request.rangeEnd);
     if (end !== undefined && end.length > 0 && compareBytes(key, end) >= 0) return this.#refuse('mvcc: watcher range is empty');
 
-    const { limits } = this.#context;
-    if (this.#stream.size >= limits.watchersPerStreamMax || member.kv.watchers.watcherCount >= limits.watchersMax)
-      return this.#refuse(tooMany);
+    if (this.#hasTooMany) return this.#refuse(tooMany);
     const wanted = exactIdOf(request);
     let hubId: number;
     if (typeof wanted === 'number' && wanted >= 0) hubId = wanted;
@@ -168,6 +169,20 @@ class WatchSession {
     this.#send(controlMessage(this.#context.header(member.kv.currentRev), wireId ?? watcher.id, { created: true }));
   }
 
+  /** Watchers that a compaction ended count too, since their ids take memory until they are cancelled. */
+  get #hasTooMany(): boolean {
+    const { limits, member } = this.#context;
+    return (
+      this.#stream.size + this.#compacted >= limits.watchersPerStreamMax ||
+      member.kv.watchers.watcherCount + this.#shared.compacted >= limits.watchersMax
+    );
+  }
+
+  #countCompacted(more: number): void {
+    this.#compacted += more;
+    this.#shared.compacted += more;
+  }
+
   #refuse(reason: string): void {
     const header = this.#context.header(this.#context.member.kv.currentRev);
     this.#send(controlMessage(header, invalidWatchId, { created: true, canceled: true, cancelReason: reason }));
@@ -178,7 +193,9 @@ class WatchSession {
     const aliased = this.#aliases?.get(BigInt(wireId));
     // The hub's negative ids are aliases, which a client's negative id must not reach.
     const hubId = aliased ?? (typeof wireId === 'number' && wireId >= 0 ? wireId : undefined);
-    if (hubId === undefined || !this.#stream.cancel(hubId)) return;
+    if (hubId === undefined) return;
+    if (this.#stream.compacted.has(hubId)) this.#countCompacted(-1);
+    if (!this.#stream.cancel(hubId)) return;
     this.#special.delete(hubId);
     this.#aliases?.delete(BigInt(wireId));
     this.#send(controlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
@@ -230,6 +247,7 @@ class WatchSession {
     if (d.compactRev !== 0) {
       // The alias stays, since the id is in use until the client cancels it.
       this.#special.delete(id);
+      this.#countCompacted(1);
       // As in etcd, this header has no revision.
       this.#send(controlMessage(this.#context.header(0), wireId, { canceled: true, compactRevision: d.compactRev }));
     } else if (d.events.length === 0) this.#send(controlMessage(this.#context.header(d.rev), wireId, {}));
@@ -238,7 +256,7 @@ class WatchSession {
       const fragmentBytes = special?.fragment === true ? this.#context.member.config.maxRequestBytes + requestOverheadBytes : 0;
       const header = this.#context.header(d.rev);
       if (d.events.length >= longDelivery) return this.#writeLong(header, wireId, d.events, fragmentBytes);
-      for (const parts of this.#encoder.messages(header, wireId, d.events, fragmentBytes)) this.#send(parts);
+      for (const parts of this.#shared.encoder.messages(header, wireId, d.events, fragmentBytes)) this.#send(parts);
     }
   }
 
@@ -249,7 +267,7 @@ class WatchSession {
     const { clock } = this.#context.member;
     const start = clock.mono();
     this.#behind = [];
-    this.#turns.run(
+    this.#shared.turns.run(
       this.#whileOpen(
         longMessages(header, wireId, events, fragmentBytes, (messages) => {
           const behind = this.#behind ?? [];

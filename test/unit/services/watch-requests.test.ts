@@ -9,7 +9,7 @@ import { registerServices } from '../../../src/server/services/services.ts';
 import { HandlerTable } from '../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import { TestClock } from '../../conformance/wire/raw.ts';
-import { LoneMember, noAuth, type Opened, Services, until, ZeroSnapshot } from './lone-member.ts';
+import { LoneMember, noAuth, Opened, Services, until, ZeroSnapshot } from './lone-member.ts';
 
 type Stream = Opened<WatchRequest, WatchResponse>;
 let services: Services;
@@ -243,6 +243,31 @@ describe('refused', () => {
     }
     expect(got.map((m) => !m.canceled)).toEqual(wanted);
     expect(got[2]?.cancelReason).toBe('etcdserver: too many watchers');
+  });
+
+  it.each([
+    { watchersPerStreamMax: 2, watchersMax: 9 },
+    { watchersPerStreamMax: 9, watchersMax: 2 },
+  ])('are more watchers than there may be, with those that a compaction ended: %o', async (most) => {
+    const { member } = services;
+    const table = new HandlerTable();
+    registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
+    const channel = new InProcessChannel({ table, clock: member.clock });
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    await new Promise((resolve) => member.kv.compact(3, resolve));
+    // The second stream gets the room that the first one had.
+    for (let streams = 0; streams < 2; streams++) {
+      w = new Opened(channel.stream(Watch.watch));
+      for (const watchId of [7, -7]) {
+        await create('a', { watchId, startRevision: 1 });
+        await until(() => w.got.some((m) => m.watchId === watchId && m.compactRevision === 3));
+      }
+      expect((await create('a')).cancelReason).toBe('etcdserver: too many watchers');
+      await ask({ cancelRequest: { watchId: -7 } });
+      expect((await create('a')).canceled).toBe(false);
+      w.stream.cancel();
+      await until(() => member.kv.watchers.streamCount === 1);
+    }
   });
 });
 
