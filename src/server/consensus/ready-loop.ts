@@ -21,6 +21,7 @@
  * One turn of the event loop handles everything that arrived since the last one, so that requests
  * which arrive together share one write and one sync. While a leader writes, new proposals wait for
  * the end of that write, as they would in the WAL. So they also share one message to each follower.
+ * They do not wait once the WAL has other entries for its next write, since they would miss it.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -194,6 +195,9 @@ export class ReadyLoop {
   #pending: Pending[] = [];
   /** Whether proposals may be waiting for the end of a write. */
   #proposalsWait = false;
+  /** Number of Readys in the WAL's current write, and of those that wait there for the next one. */
+  #savesWriting = 0;
+  #savesQueued = 0;
   /** True while a failpoint sleeps: no Ready is taken, and raft gets no ticks. */
   #held = false;
   /**
@@ -415,7 +419,8 @@ export class ReadyLoop {
     }
     if (inbox.length > 0) this.#logSender.look();
     this.#peerProposals.retry(this.#lastTick, false);
-    this.#feed(this.#pending.length > 0 && this.#raft.state === StateType.Leader && !this.#raft.isLone);
+    const beginsBatch = this.#savesWriting > 0 && this.#savesQueued === 0;
+    this.#feed(beginsBatch && this.#raft.state === StateType.Leader && !this.#raft.isLone);
     this.#drain();
   }
 
@@ -541,9 +546,13 @@ export class ReadyLoop {
     this.#lazyHardState = undefined;
     const { spans } = this.#options;
     const saved = spans.idle ? undefined : spans.saving(rd.entries);
+    if (this.#savesWriting === 0) this.#savesWriting = 1;
+    else this.#savesQueued++;
+    if (this.#proposalsWait) this.wake();
     this.#options.log.save(rd.entries, hardState, rd.mustSync, () => {
       saved?.();
       failpointThen('raftAfterSave', () => {
+        if (--this.#savesWriting === 0) [this.#savesWriting, this.#savesQueued] = [this.#savesQueued, 0];
         this.#durable(pending);
         if (this.#proposalsWait && !this.#stopped) this.#feed(false);
         this.#drain();

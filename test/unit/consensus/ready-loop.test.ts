@@ -687,13 +687,27 @@ describe('proposals during a write', () => {
     turn();
   }
 
-  it('wait at a leader until that write ends, although another one has begun', () => {
+  it('wait at a leader until that write ends', () => {
     turnDuringWrite();
-    readies.push(ready({ token: 2, entries: [entry(2)] }));
-    loop.wake();
-    turn();
     expect(proposalsWait).toBe(true);
     answer('wal 1');
+    expect(proposalsWait).toBe(false);
+  });
+
+  it('join entries that wait in the WAL, or they would miss the next write', () => {
+    turnDuringWrite();
+    for (const index of [2, 3]) {
+      readies.push(ready({ token: index, entries: [entry(index)] }));
+      turn();
+      expect(proposalsWait).toBe(false);
+    }
+    answer('wal 1');
+    // Entries 2 and 3 share a write, and nothing waits behind it.
+    turn();
+    expect(proposalsWait).toBe(true);
+    answer('wal 2');
+    answer('wal 3');
+    turn();
     expect(proposalsWait).toBe(false);
   });
 
