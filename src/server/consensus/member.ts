@@ -359,7 +359,7 @@ export class Member implements MemberFacade, ReadyEvents {
       over = true;
       done();
     };
-    this.moveLeader(best, finish);
+    this.changes.moveLeader(best, finish);
     this.clock.after(config.electionMs, finish);
   }
 
@@ -477,8 +477,6 @@ export class Member implements MemberFacade, ReadyEvents {
     this.changes.promote(id, done);
   }
   moveLeader(to: MemberId, done: (error: Status | undefined) => void): void {
-    // Raft drops proposals during a transfer, so pass on those that wait for the next batch first.
-    this.proposals.feed();
     this.changes.moveLeader(to, done);
   }
 
@@ -562,9 +560,9 @@ export class Member implements MemberFacade, ReadyEvents {
 
   // Calls from the ready loop (`ReadyEvents`).
 
-  feed(mayWait: boolean): void {
+  feed(): void {
     this.#ids.passTime(this.clock.wall());
-    this.proposals.feed(mayWait);
+    this.proposals.feed();
     this.reads.feed();
   }
 
@@ -717,8 +715,6 @@ export class Member implements MemberFacade, ReadyEvents {
       took: formatDuration(ms),
       'expected-duration': formatDuration(this.config.electionMs),
     });
-    // The other members can commit waiting proposals without this disk.
-    this.proposals.feed();
     if (to !== undefined) this.#raft.transferLeader(to);
   }
 

@@ -23,8 +23,6 @@ export const requestField = { put: 4, deleteRange: 5, txn: 6 } as const;
  * requests".
  */
 const notYetProposedBytesMax = 64 << 20;
-/** Proposals of this many bytes gain nothing by waiting for more. */
-const fullBatchBytes = 64 << 10;
 /** Small entries share blocks of this many bytes: one allocation for some hundred puts. */
 const blockBytes = 64 << 10;
 /** Larger entries get memory of their own. */
@@ -97,7 +95,7 @@ export class Proposals {
   readonly #byId = new IdTable<PendingProposal>();
   /** All proposals by start time. A finished one stays until it reaches the head. */
   readonly #byStartTime = new Queue<PendingProposal>();
-  /** Proposals that raft does not have yet: gathered for the next batch, or waiting for a leader. */
+  /** Proposals that raft does not have yet: gathered in this turn, or waiting for a leader. */
   #notYetProposed: PendingProposal[] = [];
   #notYetProposedBytes = 0;
   #block = Buffer.allocUnsafeSlow(blockBytes);
@@ -243,12 +241,10 @@ export class Proposals {
   /**
    * Passes the proposals of this turn to raft in one step. Without a leader they wait until they
    * time out, as etcd's do.
-   *
-   * @param mayWait  keep them for the next call, unless they are a full batch already
    */
-  feed(mayWait = false): void {
+  feed(): void {
     this.#nowMs = -1;
-    if (this.#notYetProposed.length === 0 || (mayWait && this.#notYetProposedBytes < fullBatchBytes)) return;
+    if (this.#notYetProposed.length === 0) return;
     const { raft } = this.#options;
     if (raft.lead === 0n) return;
     const leads = raft.state === StateType.Leader;

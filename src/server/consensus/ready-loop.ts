@@ -19,9 +19,7 @@
  * After a restart, entries up to the backend's consistent index are not applied again (D-6).
  *
  * One turn of the event loop handles everything that arrived since the last one, so that requests
- * which arrive together share one write and one sync. While a leader writes, new proposals wait for
- * the end of that write, as they would in the WAL. So they also share one message to each follower.
- * They do not wait once the WAL has other entries for its next write, since they would miss it.
+ * which arrive together share one write and one sync.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -127,10 +125,8 @@ export interface ReadyEvents {
   /**
    * Called before the loop asks raft for a Ready: pass everything that was gathered in this turn to
    * raft.
-   *
-   * @param mayWait  proposals may wait for the next call, which follows when a write has ended
    */
-  feed(mayWait: boolean): void;
+  feed(): void;
   softState(state: SoftState): void;
   readStates(states: readonly ReadState[]): void;
   /** Called when a turn begins to apply entries. */
@@ -193,11 +189,6 @@ export class ReadyLoop {
   readonly #peerProposals: PeerProposals;
   /** Readys whose writes are in progress, oldest first. */
   #pending: Pending[] = [];
-  /** Whether proposals may be waiting for the end of a write. */
-  #proposalsWait = false;
-  /** Number of Readys in the WAL's current write, and of those that wait there for the next one. */
-  #savesWriting = 0;
-  #savesQueued = 0;
   /** True while a failpoint sleeps: no Ready is taken, and raft gets no ticks. */
   #held = false;
   /**
@@ -419,14 +410,8 @@ export class ReadyLoop {
     }
     if (inbox.length > 0) this.#logSender.look();
     this.#peerProposals.retry(this.#lastTick, false);
-    const beginsBatch = this.#savesWriting > 0 && this.#savesQueued === 0;
-    this.#feed(beginsBatch && this.#raft.state === StateType.Leader && !this.#raft.isLone);
+    this.#options.events.feed();
     this.#drain();
-  }
-
-  #feed(mayWait: boolean): void {
-    this.#proposalsWait = mayWait;
-    this.#options.events.feed(mayWait);
   }
 
   /**
@@ -546,15 +531,10 @@ export class ReadyLoop {
     this.#lazyHardState = undefined;
     const { spans } = this.#options;
     const saved = spans.idle ? undefined : spans.saving(rd.entries);
-    if (this.#savesWriting === 0) this.#savesWriting = 1;
-    else this.#savesQueued++;
-    if (this.#proposalsWait) this.wake();
     this.#options.log.save(rd.entries, hardState, rd.mustSync, () => {
       saved?.();
       failpointThen('raftAfterSave', () => {
-        if (--this.#savesWriting === 0) [this.#savesWriting, this.#savesQueued] = [this.#savesQueued, 0];
         this.#durable(pending);
-        if (this.#proposalsWait && !this.#stopped) this.#feed(false);
         this.#drain();
       });
     });

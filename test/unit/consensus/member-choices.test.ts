@@ -38,8 +38,8 @@ function make(votersOnly = [1n, 2n, 3n]): void {
     ...raft,
     step: () => undefined,
     hasReady: () => false,
-    propose: () => (transferred.length === 0 ? 'ok' : 'dropped'),
-    proposeBatch: () => (transferred.length === 0 ? 'ok' : 'dropped'),
+    propose: () => 'ok',
+    proposeBatch: () => 'ok',
     tick: () => undefined,
     readIndex: (context: Uint8Array) => rounds.push(context),
     termAt: () => raft.term,
@@ -168,21 +168,6 @@ it('writes are turned away as well while 256 MiB of committed entries wait; the 
     [true, false],
     [true, true],
   ]);
-});
-
-it.each<[string, () => void]>([
-  ['on request', () => member.moveLeader(2n, () => undefined)],
-  ['before a stop', () => member.handOver(() => undefined)],
-  ['because the disk stalls', () => member.diskStalled(2000)],
-])('a transfer of leadership %s does not drop a write that waits for the next batch', (_, transfer) => {
-  follow(1n);
-  active.set(2n, 0);
-  const failures: unknown[] = [];
-  member.propose({ put: { key: Buffer.from('k') } }, undefined, { complete: (error) => failures.push(error) });
-  member.feed(true);
-  transfer();
-  member.feed(false);
-  expect([transferred, failures]).toEqual([[2n], []]);
 });
 
 describe('an orderly stop hands leadership over', () => {
@@ -344,7 +329,7 @@ describe('a write that timed out says why', () => {
     runFor(3 * electionMs);
     expect(told).toEqual(['lost']);
     member.linearizableRead((error) => told.push(error));
-    member.feed(false);
+    member.feed();
     runFor(7100);
     expect(told).toEqual(['lost', errors.timeout]);
   });
@@ -390,7 +375,7 @@ describe('a linearizable read', () => {
   beforeEach(() => (answers = []));
   const read = (): number => {
     member.linearizableRead((error) => answers.push(error));
-    member.feed(false);
+    member.feed();
     return rounds.length;
   };
 
@@ -467,7 +452,7 @@ it('what a leader proposed is known by its id when another leads: that one may c
   follow(1n);
   const before = member.nextId();
   propose({ put: { key: Buffer.from('k') } });
-  member.feed(false);
+  member.feed();
   expect(member.proposals.has(before + 1n)).toBe(false);
   follow(2n);
   expect(member.proposals.has(before + 1n)).toBe(true);

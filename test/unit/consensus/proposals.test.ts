@@ -101,31 +101,6 @@ it('without a leader a proposal waits, and is never proposed once it has timed o
   expect(log.map((d) => String(InternalRaftRequest.decode(d).put?.key))).toEqual(['b']);
 });
 
-describe('those that may wait for the next batch', () => {
-  function gather(valueBytes: number): void {
-    const done = onComplete((error, applied) => answers.push(error ?? applied));
-    proposals.propose({ put: { key: utf8('k'), value: new Uint8Array(valueBytes) } }, undefined, done);
-    proposals.feed(true);
-  }
-
-  it('wait until the batch is full', () => {
-    gather(40_000);
-    expect(log).toHaveLength(0);
-    gather(40_000);
-    expect(log).toHaveLength(2);
-  });
-
-  it('each have their own timeout', () => {
-    gather(1);
-    now = 5000;
-    gather(1);
-    now = 7000;
-    proposals.expire();
-    proposals.feed();
-    expect([answers, log.length]).toEqual([[errors.timeout], 1]);
-  });
-});
-
 it('one for a single term is refused in any other', () => {
   propose('a', 2);
   expect(log.length).toBe(1);

@@ -40,8 +40,6 @@ let stepResult: StepResult;
 let counts: { stepped: number; ticks: number; feeds: number; cancelled: number };
 /** What the loop tells of other than by steps: ends of slices, late heartbeats, own snapshots, the log. */
 let told: string[];
-/** What the last call to feed raft has allowed. */
-let proposalsWait: boolean;
 let lead: bigint;
 let isLone: boolean;
 let firstIndex: number;
@@ -177,10 +175,7 @@ function build(
     defer: (fn) => void deferred.push(fn),
   };
   const events: ReadyEvents = {
-    feed: (mayWait) => {
-      counts.feeds++;
-      proposalsWait = mayWait;
-    },
+    feed: () => void counts.feeds++,
     softState: () => void steps.push('softState'),
     readStates: () => void steps.push('readStates'),
     sliceBegins: (ms) => void told.push(`slice at ${ms}`),
@@ -676,57 +671,6 @@ it('a proposal of another member that nobody takes waits for the next tick, or t
   lead = 3n;
   turn();
   expect(counts.stepped).toBe(3);
-});
-
-describe('proposals during a write', () => {
-  function turnDuringWrite(): void {
-    readies.push(ready({ token: 1, entries: [entry(1)] }));
-    turn();
-    expect(proposalsWait).toBe(false);
-    loop.wake();
-    turn();
-  }
-
-  it('wait at a leader until that write ends', () => {
-    turnDuringWrite();
-    expect(proposalsWait).toBe(true);
-    answer('wal 1');
-    expect(proposalsWait).toBe(false);
-  });
-
-  it('join entries that wait in the WAL, or they would miss the next write', () => {
-    turnDuringWrite();
-    for (const index of [2, 3]) {
-      readies.push(ready({ token: index, entries: [entry(index)] }));
-      turn();
-      expect(proposalsWait).toBe(false);
-    }
-    answer('wal 1');
-    // Entries 2 and 3 share a write, and nothing waits behind it.
-    turn();
-    expect(proposalsWait).toBe(true);
-    answer('wal 2');
-    answer('wal 3');
-    turn();
-    expect(proposalsWait).toBe(false);
-  });
-
-  it('are not forgotten when the last follower is removed meanwhile', () => {
-    turnDuringWrite();
-    expect(proposalsWait).toBe(true);
-    isLone = true;
-    answer('wal 1');
-    expect(proposalsWait).toBe(false);
-  });
-
-  it.each([
-    ['a follower', () => (state = StateType.Follower)],
-    ['a member alone', () => (isLone = true)],
-  ])('do not wait at %s', (_, become) => {
-    become();
-    turnDuringWrite();
-    expect(proposalsWait).toBe(false);
-  });
 });
 
 describe('the hard state', () => {
