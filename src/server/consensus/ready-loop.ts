@@ -57,6 +57,8 @@ const inboxMax = 4096;
  */
 const logCutEntriesDefault = 100;
 const logCutBytes = 4 * 1024 * 1024;
+/** Unapplied entries that a cut may copy for each entry that it removes. */
+const waitingPerCutEntry = 8;
 /**
  * Bytes of applied entries that the in-memory log keeps for slow followers; the second number is
  * for a member without peers. A limit on the number of entries alone would let entries of a
@@ -852,7 +854,11 @@ export class ReadyLoop {
    * sent.
    */
   #compactLog(now: boolean): void {
-    const every = this.#options.logCutEntries ?? logCutEntriesDefault;
+    // Entries that wait are copied with each cut, so a member that is far behind cuts less often.
+    const every = Math.max(
+      this.#options.logCutEntries ?? logCutEntriesDefault,
+      (this.#raft.lastIndex - this.#applied) / waitingPerCutEntry,
+    );
     const due = now || this.#applied - this.#compactedFrom >= every || this.#appliedBytes - this.#compactedAtBytes >= logCutBytes;
     if (!due) return;
     this.#compactedFrom = this.#applied;

@@ -187,15 +187,19 @@ export class RevisionTimes {
     const { header } = request;
     const time = entry.isLate ? this.#timeOfLate(entry, header?.ID ?? 0n) : Math.floor(wallMs / 1000);
     if (!entry.isLate && !this.isApart) {
-      const newest = this.#stretches.at(-1);
-      const goesOn = newest !== undefined && newest.first < revision && continues(newest, id, sinceMs);
       // If the revision before has no time, only a new stretch tells since when it existed.
       if (this.table.endsUnknown) this.#stretches = withNewStretch(this.#stretches, { ...id, first: revision, sinceMs });
-      else if (!goesOn) this.#stretches = withStretch(this.#stretches, { ...id, first: revision, sinceMs });
-    } else if (!entry.isLate || !this.#isNext(time))
-      this.#stretches = withStretch(this.#stretches, { ...manyClocks, first: revision, sinceMs: neverMs });
+      else this.#takenBy(id, revision, sinceMs);
+    } else if (!entry.isLate || !this.#isNext(time)) this.#takenBy(manyClocks, revision, neverMs);
     if (time === 0) this.#misses(revision);
     this.table.add(revision, time, userOf(request));
+  }
+
+  /** Notes the clock of a new revision. That creates nothing while it stays the same, since this runs for each entry. */
+  #takenBy(clock: ClockId, first: number, sinceMs: number): void {
+    const newest = this.#stretches[this.#stretches.length - 1];
+    if (newest !== undefined && newest.first < first && continues(newest, clock, sinceMs)) return;
+    this.#stretches = withStretch(this.#stretches, { ...clock, first, sinceMs });
   }
 
   /** The time of this revision is unknown here, but other members may tell it later. */
@@ -227,8 +231,9 @@ export class RevisionTimes {
 
   /** Whether the clock that showed this time can only be that of the revision before: otherwise, it would be far from it. */
   #isNext(time: number): boolean {
+    if (time === 0) return false;
     const before = this.table.find(this.table.last)?.time ?? 0;
-    return time > 0 && before > 0 && Math.abs(time - before) <= skewSeconds;
+    return before > 0 && Math.abs(time - before) <= skewSeconds;
   }
 
   /** The clock was set, or the machine paused. */
