@@ -50,7 +50,7 @@ interface CallBase {
   readonly span?: CallSpan | undefined;
   /** The user, once the caller is authenticated. */
   user?: string | undefined;
-  /** Set by the handler: the client went away, reset the stream, or the deadline passed. */
+  /** Set by the handler. Called when the call ends without its answer: the client went away, the deadline passed, or the handler threw. */
   onCancel: (() => void) | undefined;
   /** Ends the call with a status that is not OK. */
   fail(status: Status): void;

@@ -484,7 +484,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     this.#notifyCancel();
   }
 
-  /** Ends the call because of the peer's error or a limit. */
+  /** Ends the call because of the peer's error, a limit or an exception. The handler then releases what it holds. */
   refuse(status: Status): void {
     if (this.done) return;
     this.cancelled = true;
@@ -605,7 +605,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
   #isTooLarge(bytes: number): boolean {
     const limit = this.#server.limits.sendMessageBytesMax;
     if (bytes <= limit) return false;
-    this.#finish({ code: Code.ResourceExhausted, message: `grpc: trying to send message larger than max (${bytes} vs. ${limit})` });
+    this.refuse({ code: Code.ResourceExhausted, message: `grpc: trying to send message larger than max (${bytes} vs. ${limit})` });
     return true;
   }
 
@@ -640,10 +640,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
 
   #thrown(error: unknown): void {
     if (error instanceof RpcError) {
-      this.fail(error.status);
+      this.refuse(error.status);
       return;
     }
-    this.fail({ code: Code.Internal, message: error instanceof InvariantError ? error.message : 'internal error' });
+    this.refuse({ code: Code.Internal, message: error instanceof InvariantError ? error.message : 'internal error' });
     this.#server.handlerError(error);
   }
 
