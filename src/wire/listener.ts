@@ -58,7 +58,16 @@ export interface ListenerOptions {
    * its own ports).
    */
   readonly grpcOnly?: boolean | undefined;
+  /** Listeners that get the same object share `connectionsMax`, since they share the process's descriptors. */
+  readonly shared?: SharedConnections | undefined;
 }
+
+export interface SharedConnections {
+  open: number;
+}
+
+/** Connections that a port takes although other ports have used up the limit, so that probes and metrics are still answered. */
+const ownConnections = 8;
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
@@ -72,10 +81,12 @@ export class Listener {
   readonly #sockets = new Set<Socket>();
   readonly #handshakes = new Map<Socket, string>();
   readonly #handshakesOf = new Map<string, number>();
+  readonly #shared: SharedConnections;
   #draining = false;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
+    this.#shared = options.shared ?? { open: 0 };
     this.#log = options.log ?? silentLog;
     const { grpc } = options;
     const http = guarded(options.grpcOnly === true ? notFound : options.http, grpc);
@@ -162,7 +173,8 @@ export class Listener {
    */
   accept(socket: Socket): void {
     const { limits, clock } = this.#options.grpc;
-    if (this.#draining || this.#sockets.size >= limits.connectionsMax) {
+    const isFull = this.#shared.open >= limits.connectionsMax && this.#sockets.size >= Math.min(ownConnections, limits.connectionsMax);
+    if (this.#draining || isFull) {
       socket.destroy();
       return;
     }
@@ -185,9 +197,11 @@ export class Listener {
       timer.cancel();
       this.forgetHandshake(socket);
     };
+    this.#shared.open++;
     socket.on('close', () => {
       settled();
       this.#sockets.delete(socket);
+      this.#shared.open--;
     });
     if (this.#tls === undefined) this.#sniff(socket, settled);
     else if (this.#options.plainToo === true) this.#sniffTls(socket, settled, this.#tls);

@@ -144,16 +144,17 @@ export async function openFront(parts: FrontParts): Promise<Front> {
     onSlowRead: () => member.slowApplies++,
   });
   const observer = audit === undefined ? requestLog : audit.over(requestLog);
+  const limits = wireLimits(config, options.figures);
   const grpc = new GrpcServer({
     table,
-    limits: wireLimits(config, options.figures),
+    limits,
     clock,
     observer,
     tracer: tracing?.tracer,
     onWorked: (ms) => options.runtimeFigures?.turns.note('requests', ms),
     onHandlerError,
   });
-  const noGrpc = new GrpcServer({ table: new HandlerTable(), limits: wireLimits(config), clock, onHandlerError });
+  const noGrpc = new GrpcServer({ table: new HandlerTable(), limits, clock, onHandlerError });
   const { routes, upgrade } = await pages({ options, member, table, metrics, observer, tracing, onHandlerError, times });
   // Metrics ports check that a client's certificate matches its address, as in etcd; client ports
   // do not.
@@ -172,27 +173,35 @@ export async function openFront(parts: FrontParts): Promise<Front> {
   const http1Only = true;
   const settleMs = requestMs + 2 * config.electionMs;
   const doors: (() => Promise<void>)[] = [];
+  const common = { log, shared: { open: 0 } };
   const serveFront = (port: ReservedPort, listener: Listener): (() => Promise<void>) => {
     doors.push(() => listener.finishCalls(settleMs));
     return serve(port, listener, graceMs);
   };
   return {
     drain: async () => void (await Promise.all(doors.map((settle) => settle()))),
-    serveClients: (port) => serveFront(port, new Listener({ grpc, http, upgrade, log, grpcOnly, ...secured(port) })),
+    serveClients: (port) => serveFront(port, new Listener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
     // With TLS, a client may use HTTP/2, as in etcd.
     serveHttp: (port) =>
-      serveFront(port, new Listener({ grpc: noGrpc, http, upgrade, log, http1Only: !isSecureUrl(port.url), ...secured(port) })),
+      serveFront(port, new Listener({ ...common, grpc: noGrpc, http, upgrade, http1Only: !isSecureUrl(port.url), ...secured(port) })),
     serveMetrics: (port) =>
       serve(
         port,
-        new Listener({ grpc: noGrpc, http: metricsRoutes(routes), log, http1Only, tls: securedMetrics(port), plainToo: port.plainToo }),
+        new Listener({
+          ...common,
+          grpc: noGrpc,
+          http: metricsRoutes(routes),
+          http1Only,
+          tls: securedMetrics(port),
+          plainToo: port.plainToo,
+        }),
         0,
       ),
     // Browsers use HTTP/2 only with TLS.
     serveConsole: (port, { handle, upgrade: toSocket }) =>
       serve(
         port,
-        new Listener({ grpc: noGrpc, http: handle, upgrade: toSocket, log, http1Only: !isSecureUrl(port.url), ...secured(port) }),
+        new Listener({ ...common, grpc: noGrpc, http: handle, upgrade: toSocket, http1Only: !isSecureUrl(port.url), ...secured(port) }),
         0,
       ),
   };

@@ -89,6 +89,19 @@ describe('a port', () => {
     expect(await isServed()).toBe(true);
   });
 
+  it('shares that number with other ports, but always takes eight', async () => {
+    const shared = { open: 0 };
+    await listen({ connectionsMax: 10 }, { shared });
+    const others = Array.from({ length: 10 }, () => dial(get('/')));
+    await Promise.all(others.map(answered));
+    await listen({ connectionsMax: 10 }, { shared });
+    await Promise.all(Array.from({ length: 8 }, () => answered(dial(get('/')))));
+    expect(await isServed()).toBe(false);
+    for (const other of others) other.socket.destroy();
+    await until(() => shared.open === 8);
+    expect(await isServed()).toBe(true);
+  });
+
   it('has few of those that have not said yet what they are', async () => {
     await listen({ handshakesMax: 2 });
     const [a] = [dial(), dial()];
