@@ -66,10 +66,12 @@ export interface DiskFile {
    */
   read(into: Uint8Array, position: number): number;
   /**
-   * Returns a `read` for one pass from the beginning to the end, while the file does not change. It
-   * keeps the file out of the system's page cache.
+   * Runs `pass`, which reads towards the end of the file while that does not change. Its `read` keeps
+   * the file out of the system's page cache.
    */
-  onePass?(): DiskFile['read'];
+  onePass?<T>(pass: (read: DiskFile['read']) => T): T;
+  /** Whether parts of the file take no space on the disk. They read as zeros. */
+  hasHoles?(): boolean;
   /** Writes all of `bytes` at `position`. Not durable until a sync. */
   write(bytes: Uint8Array, position: number): void;
   truncate(bytes: number): void;

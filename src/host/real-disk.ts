@@ -11,6 +11,8 @@ import { openUncached, UncachedAhead } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
+/** The unit in which `stat` counts the space of a file. */
+const statBlockBytes = 512;
 
 export interface RealDiskOptions {
   /**
@@ -167,13 +169,25 @@ class RealFile implements ThreadFile {
     }
   }
 
-  onePass(): DiskFile['read'] {
+  onePass<T>(pass: (read: DiskFile['read']) => T): T {
     const ahead = new UncachedAhead();
-    return (into, position) => {
-      this.#open();
-      const n = ahead.read(this.uncachedFd(), into, position);
-      return n === into.length ? n : n + this.read(into.subarray(n), position + n);
-    };
+    // The file may stay open for long, and should not keep a second descriptor.
+    let fd = openUncached(this.#open(), false);
+    try {
+      return pass((into, position) => {
+        this.#open();
+        const n = ahead.read(fd, into, position);
+        return n === into.length ? n : n + this.read(into.subarray(n), position + n);
+      });
+    } finally {
+      if (fd !== undefined) fs.closeSync(fd);
+      fd = undefined;
+    }
+  }
+
+  hasHoles(): boolean {
+    const { blocks, size } = attempt('stat', this.path, () => fs.fstatSync(this.#open()));
+    return blocks * statBlockBytes < size;
   }
 
   write(bytes: Uint8Array, position: number): void {

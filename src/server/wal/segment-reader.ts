@@ -34,7 +34,7 @@ const copiedBytesMin = 256;
 let zeros: Uint8Array | undefined;
 
 /** The parts of a file that a reader uses. */
-export type SegmentFile = Pick<DiskFile, 'path' | 'size' | 'read'>;
+export type SegmentFile = Pick<DiskFile, 'path' | 'size' | 'read' | 'onePass' | 'hasHoles'>;
 
 export type ReadOutcome = 'record' | 'end' | 'torn';
 
@@ -208,14 +208,11 @@ export class SegmentReader {
   }
 
   #isZero(from: number, to: number): boolean {
-    const block = new Uint8Array(Math.min(windowBytes, Math.max(to - from, 0)));
-    for (let at = from; at < to; at += block.length) {
-      const n = this.#file.read(block.length <= to - at ? block : block.subarray(0, to - at), at);
-      if (n === 0) break;
-      zeros ??= new Uint8Array(windowBytes);
-      if (!equalBytes(block.subarray(0, n), zeros.subarray(0, n))) return false;
-    }
-    return true;
+    const file = this.#file;
+    // For the unused part of a sparse segment, the system would fill 64 MB of its page cache with zeros.
+    if (to - from > windowBytes && file.onePass !== undefined && file.hasHoles?.() === true)
+      return file.onePass((read) => readsZeros(read, from, to));
+    return readsZeros((into, position) => file.read(into, position), from, to);
   }
 
   /**
@@ -282,4 +279,15 @@ function parseRecord(b: Uint8Array, start: number, end: number, out: Parsed): bo
   out.from = p;
   out.to = p + v;
   return v !== 0;
+}
+
+function readsZeros(read: DiskFile['read'], from: number, to: number): boolean {
+  const block = new Uint8Array(Math.min(windowBytes, Math.max(to - from, 0)));
+  for (let at = from; at < to; at += block.length) {
+    const n = read(block.length <= to - at ? block : block.subarray(0, to - at), at);
+    if (n === 0) break;
+    zeros ??= new Uint8Array(windowBytes);
+    if (!equalBytes(block.subarray(0, n), zeros.subarray(0, n))) return false;
+  }
+  return true;
 }

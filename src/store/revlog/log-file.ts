@@ -247,12 +247,15 @@ export class LogFile {
 
   /** Runs a walk over a finished file past the system's page cache. */
   uncached(walk: () => void): void {
-    this.#pass = this.file.onePass?.();
-    try {
-      walk();
-    } finally {
-      this.#pass = undefined;
-    }
+    if (this.file.onePass === undefined) return walk();
+    this.file.onePass((read) => {
+      this.#pass = read;
+      try {
+        walk();
+      } finally {
+        this.#pass = undefined;
+      }
+    });
   }
 
   get first(): number {

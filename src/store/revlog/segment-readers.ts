@@ -91,11 +91,11 @@ class SegmentReader implements DiskFile {
     return this.#use('read').read(into, position);
   }
 
-  onePass(): DiskFile['read'] {
+  onePass<T>(pass: (read: DiskFile['read']) => T): T {
     const file = this.#use('read');
-    const pass = file.onePass?.();
+    if (file.onePass === undefined) return pass((into, position) => this.read(into, position));
     // The descriptor may be closed in the middle of the pass.
-    return (into, position) => (pass !== undefined && this.#file === file ? pass(into, position) : this.read(into, position));
+    return file.onePass((read) => pass((into, position) => (this.#file === file ? read(into, position) : this.read(into, position))));
   }
 
   /** Closes the descriptor until the next read. */

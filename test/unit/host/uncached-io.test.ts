@@ -17,6 +17,15 @@ const uncached = true;
 
 afterAll(() => rmSync(dir, { recursive: true }));
 
+const target = (fd: string): string => {
+  try {
+    return readlinkSync(`/proc/self/fd/${fd}`);
+  } catch {
+    return '';
+  }
+};
+const opened = (): string[] => readdirSync('/proc/self/fd').filter((fd) => target(fd).startsWith(dir));
+
 function run(...ops: DiskOp[]): Promise<DiskError | undefined> {
   const thread = disk.thread('uncached');
   return new Promise((resolve) => {
@@ -61,14 +70,6 @@ it('fails like any read behind the end of a file', async () => {
 
 it.runIf(hasDevice)('reads from the device, also when another file has the name by now, and leaves nothing open', async () => {
   const fromDevice = (): number => Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
-  const target = (fd: string): string => {
-    try {
-      return readlinkSync(`/proc/self/fd/${fd}`);
-    } catch {
-      return '';
-    }
-  };
-  const opened = (): string[] => readdirSync('/proc/self/fd').filter((fd) => target(fd).startsWith(dir));
   const path = join(dir, 'replaced');
   const bytes = randomBytes(mebibyte);
   writeFileSync(path, bytes);
@@ -92,13 +93,25 @@ it.each([0, 5000, mebibyte, 2 * mebibyte + 4097])(
     const bytes = randomBytes(length);
     writeFileSync(path, bytes);
     const file = disk.open(path, { write: false });
-    const read = file.onePass?.();
-    for (const size of [65_536, mebibyte + 3])
-      for (let at = 0; at <= length + size; at += size - 1001) {
-        const into = Buffer.alloc(size);
-        expect(into.subarray(0, read?.(into, at)).equals(bytes.subarray(at, at + size))).toBe(true);
-      }
-    file.close();
-    expect(() => read?.(Buffer.alloc(1), 0)).toThrow(expect.objectContaining({ code: 'EBADF' }));
+    const isDone = file.onePass?.((read) => {
+      for (const size of [65_536, mebibyte + 3])
+        for (let at = 0; at <= length + size; at += size - 1001) {
+          const into = Buffer.alloc(size);
+          expect(into.subarray(0, read(into, at)).equals(bytes.subarray(at, at + size))).toBe(true);
+        }
+      file.close();
+      expect(() => read(Buffer.alloc(1), 0)).toThrow(expect.objectContaining({ code: 'EBADF' }));
+      return true;
+    });
+    expect(isDone).toBe(true);
   },
 );
+
+it.runIf(isLinux)('a file keeps one descriptor after a pass', () => {
+  const path = join(dir, 'kept');
+  writeFileSync(path, randomBytes(mebibyte));
+  const file = disk.open(path, { write: false });
+  expect(file.onePass?.((read) => read(Buffer.alloc(8192), 0))).toBe(8192);
+  expect(opened()).toHaveLength(1);
+  file.close();
+});

@@ -1,7 +1,9 @@
 // Where the records of a segment end, when much lies behind them.
 import { describe, expect, it } from 'vitest';
+import { RealDisk } from '../../../src/host/real-disk.ts';
 import { RecordWriter } from '../../../src/server/wal/record-writer.ts';
 import { SegmentReader } from '../../../src/server/wal/segment-reader.ts';
+import { scratch } from '../../support/member.ts';
 import { entry, machine, metadata, putFile } from './harness.ts';
 
 const megabyte = 1 << 20;
@@ -103,4 +105,21 @@ it('long records behind the first megabyte are checked to their last byte', () =
     return reader.count;
   };
   expect([...ends, undefined].map((at) => soundRecords(at))).toEqual([1, 2, 3, 4, 5, 6, 7]);
+});
+
+it.each([undefined, 600, 4096, megabyte + 511, 8 * megabyte + 99])('in a sparse file, an unsynced byte at %s is found', (at) => {
+  const folder = scratch();
+  const file = new RealDisk().open(`${folder.dir}/segment`, { write: true, create: true });
+  try {
+    const w = new RecordWriter(4096);
+    w.crcRecord();
+    file.truncate(8 * megabyte + 100);
+    file.write(w.bytes.subarray(0, w.length), 0);
+    if (at !== undefined) file.write(Buffer.of(1), at);
+    const reader = new SegmentReader(file, { crc: 0, isLast: true });
+    expect([reader.next(), reader.next()]).toEqual(['record', at === undefined ? 'end' : 'torn']);
+  } finally {
+    file.close();
+    folder.remove();
+  }
 });

@@ -87,10 +87,11 @@ it.each([
   const openFile = disk.open.bind(disk);
   disk.open = (path, options) => {
     const file = openFile(path, options);
-    file.onePass = () => (into, position) => {
-      passed.add(path.slice(dir.length + 1));
-      return file.read(into, position);
-    };
+    file.onePass = (pass) =>
+      pass((into, position) => {
+        passed.add(path.slice(dir.length + 1));
+        return file.read(into, position);
+      });
     return file;
   };
   const left = [...ends];
