@@ -1,93 +1,163 @@
 // Members that catch up while the leader of three takes 2,000 puts a second: `npm run bench -- catch-up`. `s` is the time from the start of the
-// process until it has caught up; `put` and `get` are the p99 of other calls meanwhile, in ms.
-import { beside, library, tool } from './loads.mjs';
-import { sleep } from './members.mjs';
+// process until it is less than half a second of puts behind the leader; `put` is the p99 of the puts meanwhile, in ms.
+import { createConnection } from 'node:net';
+import { join } from 'node:path';
+import { buildSync } from 'esbuild';
+import { library, quantile, tool } from './loads.mjs';
+import { sleep, top } from './members.mjs';
 
 const putsPerSecond = 2000;
-/** The puts end by themselves after this time. */
-const secondsMax = 180;
+const keysPut = 10_000;
+const connections = 8;
 /** Time for the puts before the measurement. Members also take no new one in their first five seconds. */
-const settleMs = 5000;
-const probeMs = 10;
+const settleMs = 10_000;
+const lookMs = 20;
+const catchUpMsMax = 180_000;
 
 async function leaderOf({ members }) {
   const states = await Promise.all(members.map((m) => m.status()));
   return members[states.findIndex(({ header, leader }) => header.member_id === leader)];
 }
 
-const puts = (member, total, flags, signal) =>
-  tool(
-    'benchmark',
-    ['put', `--endpoints=${member.endpoint}`, `--total=${total}`, '--key-size=16', '--val-size=256', '--key-space-size=50000', ...flags],
-    signal,
-  );
+const puts = (member, total) =>
+  tool('benchmark', [
+    ...['put', `--endpoints=${member.endpoint}`, `--total=${total}`, '--conns=20', '--clients=200'],
+    ...['--key-size=16', '--val-size=256', '--key-space-size=50000'],
+  ]);
 
-/** `prepare` runs under the same load, but is not measured. */
-async function besidePuts(leader, work, prepare) {
-  const end = new AbortController();
-  const client = library().connect({ endpoints: [leader.endpoint] });
-  const load = puts(leader, putsPerSecond * secondsMax, ['--conns=8', '--clients=200', `--rate=${putsPerSecond}`], end.signal);
-  try {
-    await client.get('probe');
-    await Promise.race([load, sleep(settleMs)]);
-    await prepare?.();
-    return await beside(client, probeMs, async () => void (await work()));
-  } finally {
-    end.abort();
-    await client.close();
+let connectHttp2;
+
+/** Loads the control tool's connections. With those of grpc-js, the puts would take a whole processor. */
+async function loadConnections() {
+  const entryPoints = [join(top, 'src/wire/http2-channel.ts')];
+  const [{ text }] = buildSync({ entryPoints, bundle: true, write: false, platform: 'node', format: 'esm' }).outputFiles;
+  ({ connectHttp2 } = await import(`data:text/javascript,${encodeURIComponent(text)}`));
+}
+
+const clientOf = ({ endpoint }) => library().connect({ endpoints: [endpoint], requestTimeoutMs: catchUpMsMax, connect: connectHttp2 });
+
+/** Puts at a fixed rate, whether or not the earlier ones were answered. */
+class SteadyPuts {
+  #done = [];
+  #open = new Set();
+  #failure;
+  #clients;
+  #timer;
+
+  constructor(leader) {
+    this.#clients = Array.from({ length: connections }, () => clientOf(leader));
+    const begun = performance.now();
+    const value = 'v'.repeat(256);
+    let sent = 0;
+    this.#timer = setInterval(() => {
+      for (const due = ((performance.now() - begun) / 1000) * putsPerSecond; sent < due; sent++) {
+        const at = performance.now();
+        const put = this.#clients[sent % connections]
+          .put(`load/${sent % keysPut}`, value)
+          .then(
+            () => this.#done.push({ at, ms: performance.now() - at }),
+            (error) => (this.#failure ??= error),
+          )
+          .then(() => this.#open.delete(put));
+        this.#open.add(put);
+      }
+    }, 2);
+  }
+
+  async stop() {
+    clearInterval(this.#timer);
+    await Promise.all(this.#open);
+    await Promise.all(this.#clients.map((client) => client.close()));
+  }
+
+  /** Of the puts that began at this time or later. @throws if one has failed */
+  p99Since(from) {
+    if (this.#failure !== undefined) throw this.#failure;
+    const times = this.#done.filter(({ at }) => at >= from).map(({ ms }) => ms);
+    return quantile(times, 0.99);
   }
 }
 
+const listens = ({ endpoint }) =>
+  new Promise((resolve) => {
+    const [host, port] = endpoint.split(':');
+    const socket = createConnection({ host, port }, () => resolve(!!socket.destroy())).on('error', () => resolve(false));
+  });
+
+async function untilCaughtUp(member, leader) {
+  const end = performance.now() + catchUpMsMax;
+  const look = async () => {
+    if (!member.runs || performance.now() > end) throw new Error(`${member.name} did not catch up`);
+    await sleep(lookMs);
+  };
+  // A client that was refused would wait before it tries again.
+  while (!(await listens(member))) await look();
+  const clients = [clientOf(member), clientOf(leader)];
+  try {
+    for (; ; await look()) {
+      const own = await clients[0].status();
+      if (own.raftAppliedIndex > (await clients[1].status()).raftAppliedIndex - putsPerSecond / 2) return;
+    }
+  } finally {
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+/** `begin` returns the member that catches up. `prepare` runs under the same load, but is not measured. */
+async function besidePuts(leader, begin, prepare) {
+  const load = new SteadyPuts(leader);
+  let begun, s;
+  try {
+    await sleep(settleMs);
+    await prepare?.();
+    begun = performance.now();
+    await untilCaughtUp(await begin(), leader);
+    s = (performance.now() - begun) / 1000;
+  } finally {
+    await load.stop();
+  }
+  return { s, put: load.p99Since(begun) };
+}
+
+/** A workload of three members. `run` gets the leader and one of the others. */
+const ofThree = (run) => ({
+  members: 3,
+  async run(m, options) {
+    await loadConnections();
+    const leader = await leaderOf(m);
+    return run({ m, leader, away: m.members.find((other) => other !== leader), ...options });
+  },
+});
+
 /** Workloads by name, as in workloads.mjs. */
 export const catchUp = (count) => ({
-  // Until the member is healthy, which takes a linearizable read.
-  'catch-up-behind': {
-    members: 3,
-    async run(m) {
-      const leader = await leaderOf(m);
-      const away = m.members.find((other) => other !== leader);
-      await away.stop('SIGKILL');
-      await puts(leader, count(50_000), ['--conns=20', '--clients=200']);
-      return besidePuts(leader, () => m.startOne(away));
-    },
-  },
+  'catch-up-behind': ofThree(async ({ m, leader, away }) => {
+    await away.stop('SIGKILL');
+    await puts(leader, count(50_000));
+    return besidePuts(leader, () => m.spawnOne(away));
+  }),
   // The same without a start: the process was paused, and has compiled its code before.
-  'catch-up-paused': {
-    members: 3,
-    async run(m) {
-      const leader = await leaderOf(m);
-      const away = m.members.find((other) => other !== leader);
-      const load = () => puts(leader, count(50_000), ['--conns=20', '--clients=200']);
-      await load();
-      away.child.kill('SIGSTOP');
-      await load();
-      return besidePuts(leader, () => {
-        away.child.kill('SIGCONT');
-        return away.untilHealthy();
-      });
-    },
-  },
+  'catch-up-paused': ofThree(async ({ leader, away }) => {
+    await puts(leader, count(50_000));
+    away.child.kill('SIGSTOP');
+    await puts(leader, count(50_000));
+    return besidePuts(leader, () => {
+      away.child.kill('SIGCONT');
+      return away;
+    });
+  }),
   // What the start alone takes under that load: the member has missed nothing when its process begins.
-  'catch-up-start-alone': {
-    members: 3,
-    async run(m) {
-      const leader = await leaderOf(m);
-      const away = m.members.find((other) => other !== leader);
-      return besidePuts(
-        leader,
-        () => m.startOne(away),
-        () => away.stop('SIGTERM'),
-      );
-    },
-  },
-  'catch-up-empty': {
-    members: 3,
-    async run(m, { keys }) {
-      const leader = await leaderOf(m);
-      await tool('load', ['-endpoints', leader.endpoint, 'fill', '-keys', String(keys)]);
-      // Past the last raft snapshot that the fill has made.
-      await puts(leader, count(20_000), ['--conns=20', '--clients=200']);
-      return besidePuts(leader, () => m.join());
-    },
-  },
+  'catch-up-start-alone': ofThree(({ m, leader, away }) =>
+    besidePuts(
+      leader,
+      () => m.spawnOne(away),
+      () => away.stop('SIGTERM'),
+    ),
+  ),
+  'catch-up-empty': ofThree(async ({ m, leader, keys }) => {
+    await tool('load', ['-endpoints', leader.endpoint, 'fill', '-keys', String(keys)]);
+    // Past the last raft snapshot that the fill has made.
+    await puts(leader, count(20_000));
+    return besidePuts(leader, async () => (await m.addLearner()).learner);
+  }),
 });

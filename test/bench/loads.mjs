@@ -72,7 +72,7 @@ export const put = (members, total, clients, conns) =>
     '--key-space-size=100000',
   );
 
-const quantile = (list, q) => list.toSorted((a, b) => a - b)[Math.floor((list.length - 1) * q)] ?? NaN;
+export const quantile = (list, q) => list.toSorted((a, b) => a - b)[Math.floor((list.length - 1) * q)] ?? NaN;
 
 /** Measures a put and a get every `probeMs` for as long as `work` takes. @returns its seconds and figures, and the p99 of both in ms */
 export async function beside(client, probeMs, work) {

@@ -81,6 +81,7 @@ export class Member {
     const log = openSync(this.log, 'a');
     this.child = spawn(program, words, { stdio: ['ignore', log, log] });
     this.exited = new Promise((r) => this.child.once('exit', r));
+    return this;
   }
   run(command) {
     this.spawn(command);
@@ -138,21 +139,27 @@ export class Cluster {
     const cluster = this.members.map((m) => `${m.name}=${m.peer}`).join(',');
     const extra = this.tls ? ['--cert-file', join(pki, 'server.crt'), '--key-file', join(pki, 'server.key')] : [];
     const begun = performance.now();
+    this.spawnOne = (m) => m.spawn(m.command(cluster, extra));
     this.startOne = (m) => m.start(cluster, extra);
     await Promise.all(this.members.map(this.startOne));
     return performance.now() - begun;
   }
-  /** An empty learner joins, until it has applied all that there was at the beginning. @returns a function that removes it */
-  async join() {
+  /** Adds an empty learner and starts its process. */
+  async addLearner() {
     const [first] = this.members;
     const learner = new Member(this.kind, 'learner', this.dir, first.scheme, [], first.program);
     await learner.takePorts();
-    const { raftAppliedIndex: wanted } = await first.status();
     const { member } = await first.ask('cluster/member/add', { peerURLs: [learner.peer], isLearner: true });
     const all = [...this.members, learner].map((m) => `${m.name}=${m.peer}`).join(',');
+    this.learner = learner.spawn(learner.command(all, ['--initial-cluster-state=existing']));
+    return { learner, id: member.ID };
+  }
+  /** An empty learner joins, until it has applied all that there was at the beginning. @returns a function that removes it */
+  async join() {
+    const [first] = this.members;
+    const { raftAppliedIndex: wanted } = await first.status();
+    const { learner, id } = await this.addLearner();
     // A learner never becomes healthy: it answers no linearizable read.
-    learner.spawn(learner.command(all, ['--initial-cluster-state=existing']));
-    this.learner = learner;
     for (let there = 0; there < Number(wanted); await sleep(lookMs)) {
       try {
         there = Number((await learner.status()).raftAppliedIndex);
@@ -161,7 +168,7 @@ export class Cluster {
       }
     }
     return async () => {
-      await first.ask('cluster/member/remove', { ID: member.ID });
+      await first.ask('cluster/member/remove', { ID: id });
       await learner.stop('SIGKILL');
       rmSync(learner.dir, { recursive: true, force: true });
     };
