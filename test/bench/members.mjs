@@ -14,6 +14,8 @@ export const sleep = (ms) => new Promise((r) => setTimeout(r, ms));
 const { TSETCD_PROGRAM: single } = process.env;
 /** The Node that runs the checkout. */
 export const node = process.env.TSETCD_NODE ?? process.execPath;
+// With this variable, Node 20 reads all authorities at each start. That takes 80 ms, twice as long as the start itself.
+delete process.env.NODE_EXTRA_CA_CERTS;
 const ticksPerSecond = 100;
 const startMaxMs = 120_000;
 /** Pause between two looks at a member that joins. */
