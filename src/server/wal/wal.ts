@@ -31,6 +31,7 @@ import {
   type WalSnapshot,
 } from './replay.ts';
 import { SpareMaker } from './spare.ts';
+import { ZerosAhead } from './zeros-ahead.ts';
 
 /**
  * Initial size of each of the two batch buffers: about 200 small entries. They grow when necessary.
@@ -102,6 +103,8 @@ export class WAL {
   readonly #metadata: Uint8Array;
   readonly #thread: DiskThread;
   readonly #spares: SpareMaker;
+  /** For the segment that is the last one at the start. Later ones are filled in advance. */
+  readonly #zeros: ZerosAhead;
   /** Oldest first; records go to the last one. The others stay open for their locks. */
   readonly #segments: OpenedSegment[];
   /** Where the next batch goes in the last segment. */
@@ -150,6 +153,8 @@ export class WAL {
     this.#state = from.state;
     this.#lastIndex = from.lastIndex;
     this.#filling.writer.crc = from.crc;
+    const { file } = from.segments.at(-1) as OpenedSegment;
+    this.#zeros = new ZerosAhead({ file, position: from.position, segmentBytes: this.#segmentBytes, freeBytes: () => this.freeBytes });
     this.#thread = options.disk.thread('wal', true);
     this.#spares = new SpareMaker({ disk: options.disk, dir: options.dir, log: options.log, segmentBytes: this.#segmentBytes });
   }
@@ -481,7 +486,8 @@ export class WAL {
     this.#inFlight = true;
     const { writer, mustSync } = batch;
     const segment = this.#segments[this.#segments.length - 1] as OpenedSegment;
-    const ops: DiskOp[] = [{ kind: 'write', file: segment.file, bytes: writer.bytes.subarray(0, writer.length), position: this.#position }];
+    const bytes = this.#zeros.pad(segment.file, writer.bytes.subarray(0, writer.length), this.#position);
+    const ops: DiskOp[] = [{ kind: 'write', file: segment.file, bytes, position: this.#position }];
     this.#position += writer.length;
     this.#filling.writer.crc = writer.crc;
     if (this.#position >= this.#segmentBytes) {
