@@ -277,9 +277,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect((await read('history')).match(/\d$/gm)).toEqual(['1', '2', '3']);
   });
 
-  it('does not answer from the cluster when `history` is given a backup', async () => {
-    const past = await commandLine(['history', 'newest', '--backup=some.db'], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
-    expect([past.stdout, past.stderr]).toEqual(['', expect.stringContaining('--backup needs --from')]);
+  it.each(['--backup', '--cluster-id'])('does not answer from the cluster when `history` is given %s', async (flag) => {
+    const past = await commandLine(['history', 'newest', `${flag}=abc`], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    expect([past.stdout, past.stderr]).toEqual(['', expect.stringContaining(`${flag} needs --from`)]);
   });
 
   it('says which changes are missing in a place that was copied incompletely', async () => {

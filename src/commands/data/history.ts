@@ -86,7 +86,8 @@ export const history: CommandSpec = {
   async run(inv) {
     const [keyText] = inv.args;
     if (inv.args.length !== 1 || keyText === undefined || keyText === '') throw badArgs('history command needs one key');
-    if (inv.flags.given('backup') && !inv.flags.given('from')) throw badArgs('--backup needs --from, the place of the backups');
+    for (const flag of ['backup', 'cluster-id'])
+      if (inv.flags.given(flag) && !inv.flags.given('from')) throw badArgs(`--${flag} needs --from, the place of the backups`);
     const { format, options } = await inv.printer();
     if (!['simple', 'json', 'jsonl', 'grid'].includes(format))
       throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
