@@ -20,7 +20,7 @@ export interface WireLimits {
    */
   readonly streamsMax: number;
   readonly concurrentStreamsWhenFull: number;
-  /** Connections of all kinds, on all ports for clients; further ones are closed at once. */
+  /** Connections of all kinds, on all ports that share a count; further ones are closed at once. */
   readonly connectionsMax: number;
   /**
    * Unfinished TLS handshakes, in all and per address: they use memory before the client is known.

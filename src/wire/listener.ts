@@ -60,14 +60,16 @@ export interface ListenerOptions {
   readonly grpcOnly?: boolean | undefined;
   /** Listeners that get the same object share `connectionsMax`, since they share the process's descriptors. */
   readonly shared?: SharedConnections | undefined;
+  /** Connections that this port takes although other ports have used up the limit. */
+  readonly ownConnections?: number | undefined;
 }
 
 export interface SharedConnections {
   open: number;
 }
 
-/** Connections that a port takes although other ports have used up the limit, so that probes and metrics are still answered. */
-const ownConnections = 8;
+/** Enough for probes and metrics to be answered while clients use up the limit. */
+const ownConnectionsDefault = 8;
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
@@ -173,7 +175,8 @@ export class Listener {
    */
   accept(socket: Socket): void {
     const { limits, clock } = this.#options.grpc;
-    const isFull = this.#shared.open >= limits.connectionsMax && this.#sockets.size >= Math.min(ownConnections, limits.connectionsMax);
+    const own = Math.min(this.#options.ownConnections ?? ownConnectionsDefault, limits.connectionsMax);
+    const isFull = this.#shared.open >= limits.connectionsMax && this.#sockets.size >= own;
     if (this.#draining || isFull) {
       socket.destroy();
       return;

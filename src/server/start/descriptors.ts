@@ -17,6 +17,11 @@ export function connectionsFor(descriptors: number): number {
   return Math.max(1, Math.min(connectionsMax, free));
 }
 
+/** Whether clients and peers can each have their full number of connections, beside all open segments. */
+export function isPlenty(descriptors: number): boolean {
+  return descriptors <= 0 || descriptors >= 2 * defaultWireLimits.connectionsMax + openSegmentsMax + reservedDescriptors;
+}
+
 /** The number of segments that may be open. Reading a row from another one takes twice as long. */
 export function openSegmentsFor(descriptors: number): number {
   const left = Math.max(0, descriptors - reservedDescriptors - connectionsFor(descriptors));

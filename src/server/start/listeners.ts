@@ -2,7 +2,7 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
-import { connectionsFor } from './descriptors.ts';
+import { connectionsFor, isPlenty } from './descriptors.ts';
 import type { Undo } from './undo.ts';
 import type { Log } from '../../base/log.ts';
 import { HandlerTable } from '../../wire/call.ts';
@@ -11,7 +11,7 @@ import { plainText, respond } from '../../wire/http-answers.ts';
 import { limitsAsked, type WireLimits } from '../../wire/limits.ts';
 import type { TlsFiles } from '../../host/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { Listener, ListenerTls } from '../../wire/listener.ts';
+import type { Listener, ListenerTls, SharedConnections } from '../../wire/listener.ts';
 import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { isSecureUrl } from '../config/tls.ts';
@@ -39,6 +39,17 @@ import type { Tracing } from '../observe/tracing.ts';
 const requestMs = 5000;
 /** Time for clients to read the end of their streams and to disconnect, ms. */
 const graceMs = 2000;
+/** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
+const ownPeerConnections = 64;
+
+const connectionCounts = new WeakMap<ServerOptions, SharedConnections>();
+
+/** The count that the ports of one member share. They are opened at different steps of its start. */
+function connectionsOf(options: ServerOptions): SharedConnections {
+  const shared = connectionCounts.get(options) ?? { open: 0 };
+  connectionCounts.set(options, shared);
+  return shared;
+}
 
 export interface Ports {
   readonly client: readonly ReservedPort[];
@@ -173,7 +184,7 @@ export async function openFront(parts: FrontParts): Promise<Front> {
   const http1Only = true;
   const settleMs = requestMs + 2 * config.electionMs;
   const doors: (() => Promise<void>)[] = [];
-  const common = { log, shared: { open: 0 } };
+  const common = { log, shared: connectionsOf(options) };
   const serveFront = (port: ReservedPort, listener: Listener): (() => Promise<void>) => {
     doors.push(() => listener.finishCalls(settleMs));
     return serve(port, listener, graceMs);
@@ -303,7 +314,10 @@ export async function openPeerDoor(
 ): Promise<(port: ReservedPort) => () => Promise<void>> {
   const { config, clock, log } = options;
   const [{ GrpcServer }, { Listener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
-  const grpc = new GrpcServer({ table: new HandlerTable(), limits: wireLimits(config), clock });
+  const grpc = new GrpcServer({ table: new HandlerTable(), limits: wireLimits(config, options.figures), clock });
+  // With few descriptors, peers and clients count together, so that the log can still open its files.
+  const shared = isPlenty(options.figures?.maxFds() ?? 0) ? { open: 0 } : connectionsOf(options);
+  const common = { grpc, log, shared, ownConnections: ownPeerConnections };
   const lookup =
     tls === undefined || config.peerTls.skipClientSanVerification
       ? undefined
@@ -312,7 +326,7 @@ export async function openPeerDoor(
     const secured = isSecureUrl(port.url) ? tls?.listenerTls(lookup) : undefined;
     return serve(
       port,
-      new Listener({ grpc, http: handler, log, http1Only: true, endpoint: 'peer', tls: secured, plainToo: port.plainToo }),
+      new Listener({ ...common, http: handler, http1Only: true, endpoint: 'peer', tls: secured, plainToo: port.plainToo }),
       0,
     );
   };

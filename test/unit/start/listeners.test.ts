@@ -1,12 +1,14 @@
 // Ports that a member takes before it touches any data, and how many clients they let in.
-import { type AddressInfo, createServer, type Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../src/base/log.ts';
 import type { ServerConfig } from '../../../src/server/config/config.ts';
 import type { ProcessFigures } from '../../../src/server/observe/server-metrics.ts';
-import { openPeerTls, openTls, reservePorts, wireLimits } from '../../../src/server/start/listeners.ts';
+import type { ServerOptions } from '../../../src/server/server.ts';
+import { openPeerDoor, openPeerTls, openTls, reservePorts, wireLimits } from '../../../src/server/start/listeners.ts';
 import type { Undo } from '../../../src/server/start/undo.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
+import { TestClock } from '../../conformance/wire/raw.ts';
 import { configOf as parsedConfig } from '../bootstrap/harness.ts';
 
 const undo: Undo = [];
@@ -69,6 +71,35 @@ describe('the ports of a configuration', () => {
     // Two that the system picks are two.
     const picked = await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0', 'https://127.0.0.1:0'] }), silentLog, undo);
     expect(picked.client.map((p) => p.plainToo)).toEqual([false, false]);
+  });
+});
+
+describe('the ports for peers', () => {
+  /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
+  async function answered(descriptors: number, count: number): Promise<number[]> {
+    const config = configOf({ listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'] });
+    const options = { config, clock: new TestClock(), log: silentLog, figures: { maxFds: () => descriptors } };
+    const serve = await openPeerDoor(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
+    const counts = [];
+    for (const port of (await reservePorts(config, silentLog, undo)).peer) {
+      undo.push(serve(port));
+      const ask = (): Promise<boolean> =>
+        new Promise((resolve) => {
+          const socket = connect(port.number, '127.0.0.1');
+          socket.on('data', () => resolve(true)).on('close', () => resolve(false));
+          socket.on('error', () => socket.destroy()).write('GET / HTTP/1.1\r\nHost: peer\r\n\r\n');
+        });
+      counts.push((await Promise.all(Array.from({ length: count }, ask))).filter(Boolean).length);
+    }
+    return counts;
+  }
+
+  it('leave descriptors to the log, but each takes 64 connections', async () => {
+    expect(await answered(160, 90)).toEqual([80, 64]);
+  });
+
+  it('take more where descriptors are plenty', async () => {
+    expect(await answered(1 << 20, 90)).toEqual([90, 90]);
   });
 });
 
