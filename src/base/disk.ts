@@ -116,7 +116,7 @@ export interface DiskThread {
    * event loop, in the order of submission, with the first error (the rest of that job is skipped)
    * and the duration of its syncs in milliseconds.
    *
-   * @param brief  the job only writes a few kilobytes and syncs, and there is nothing else to do
+   * @param brief  the job only writes a few kilobytes, rarely with zeros behind them, and syncs, and there is nothing else to do
    * meanwhile. If the thread is idle and its device fast, such a job may run on the calling thread,
    * which saves two wake-ups; `done` is still called after `submit` has returned
    */

@@ -220,7 +220,7 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   // Other members make the log necessary at once. Start its thread now with an empty job, while
   // everything else is read and opened.
   if (config.initialCluster.size > 1) walThread.submit([], () => undefined);
-  const ports = listen ? await reservePorts(config, log, undo) : noPorts;
+  const ports = listen ? await reservePorts(config, log, undo, options.figures) : noPorts;
   // Unusable certificates must prevent the start before any data is changed.
   const tls = listen ? await openTls(config, log) : undefined;
   const peerTls = listen ? await openPeerTls(config, log) : undefined;

@@ -62,6 +62,8 @@ export interface ListenerOptions {
   readonly shared?: SharedConnections | undefined;
   /** Connections that this port takes although other ports have used up the limit. */
   readonly ownConnections?: number | undefined;
+  /** The largest share of the limit that this port may use; default: 1. */
+  readonly shareMax?: number | undefined;
 }
 
 export interface SharedConnections {
@@ -175,9 +177,7 @@ export class Listener {
    */
   accept(socket: Socket): void {
     const { limits, clock } = this.#options.grpc;
-    const own = Math.min(this.#options.ownConnections ?? ownConnectionsDefault, limits.connectionsMax);
-    const isFull = this.#shared.open >= limits.connectionsMax && this.#sockets.size >= own;
-    if (this.#draining || isFull) {
+    if (this.#draining || this.#isFull(limits.connectionsMax)) {
       socket.destroy();
       return;
     }
@@ -209,6 +209,12 @@ export class Listener {
     if (this.#tls === undefined) this.#sniff(socket, settled);
     else if (this.#options.plainToo === true) this.#sniffTls(socket, settled, this.#tls);
     else this.#acceptTls(socket, settled, this.#tls);
+  }
+
+  #isFull(max: number): boolean {
+    const { ownConnections = ownConnectionsDefault, shareMax = 1 } = this.#options;
+    const here = this.#sockets.size;
+    return here >= Math.min(ownConnections, max) && (this.#shared.open >= max || here >= max * shareMax);
   }
 
   #acceptTls(socket: Socket, settled: () => void, server: TlsServer): void {

@@ -25,6 +25,8 @@ const backlog = 4096;
 
 export class Port {
   readonly #server: Server;
+  /** Connections that may wait until the port is served; further ones are closed. */
+  waitingMax = waitingMax;
   #waiting: Socket[] = [];
   #serve: ((socket: Socket) => void) | undefined;
 
@@ -36,7 +38,7 @@ export class Port {
         return;
       }
       socket.on('error', () => socket.destroy());
-      if (this.#waiting.length >= waitingMax) socket.destroy();
+      if (this.#waiting.length >= this.waitingMax) socket.destroy();
       else this.#waiting.push(socket);
     });
   }

@@ -2,18 +2,23 @@
 import { openSegmentsMin } from '../../store/revlog/segment-readers.ts';
 import { defaultWireLimits } from '../../wire/limits.ts';
 
-/** File descriptors reserved for the log, the store and peers, as in etcd. */
-const reservedDescriptors = 150;
+/** File descriptors reserved for Node itself (about 35), the log, `openSegmentsMin` segments, and connections to and from six peers. */
+const reservedDescriptors = 300;
+/** A process with fewer descriptors reserves as many as etcd, and keeps fewer segments open. */
+const few = { descriptors: 2048, reserved: 150, openSegments: 16 };
 /** Enough for a store of 256 GiB. */
 const openSegmentsMax = 4096;
 /** The store takes this share of the descriptors that are left over. */
 const storeShare = 1 / 8;
 
+const isFew = (descriptors: number): boolean => descriptors > 0 && descriptors < few.descriptors;
+
 /** The number of client connections for which there are enough file descriptors. */
 export function connectionsFor(descriptors: number): number {
   const { connectionsMax } = defaultWireLimits;
   if (descriptors <= 0) return connectionsMax;
-  const free = descriptors > 2 * reservedDescriptors ? descriptors - reservedDescriptors : descriptors >> 1;
+  const reserved = isFew(descriptors) ? few.reserved : reservedDescriptors;
+  const free = descriptors > 2 * reserved ? descriptors - reserved : descriptors >> 1;
   return Math.max(1, Math.min(connectionsMax, free));
 }
 
@@ -24,6 +29,7 @@ export function isPlenty(descriptors: number): boolean {
 
 /** The number of segments that may be open. Reading a row from another one takes twice as long. */
 export function openSegmentsFor(descriptors: number): number {
+  if (isFew(descriptors)) return few.openSegments;
   const left = Math.max(0, descriptors - reservedDescriptors - connectionsFor(descriptors));
   return Math.min(openSegmentsMax, openSegmentsMin + Math.floor(left * storeShare));
 }

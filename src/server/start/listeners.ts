@@ -41,6 +41,8 @@ const requestMs = 5000;
 const graceMs = 2000;
 /** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
 const ownPeerConnections = 64;
+/** A port for metrics often has no authentication, and must not take all connections from clients. */
+const metricsShare = 1 / 4;
 
 const connectionCounts = new WeakMap<ServerOptions, SharedConnections>();
 
@@ -63,13 +65,18 @@ export interface Ports {
 export const noPorts: Ports = { client: [], http: [], peer: [], metrics: [], console: [] };
 
 /** Binds the ports before any data is changed: if one is in use, no data directory is created. */
-export async function reservePorts(config: ServerConfig, log: Log, undo: Undo): Promise<Ports> {
+export async function reservePorts(config: ServerConfig, log: Log, undo: Undo, figures?: ProcessFigures): Promise<Ports> {
+  // Clients that wait for the member to be ready must leave it the descriptors to reach its peers.
+  const portCount =
+    config.listenClientUrls.length + config.listenClientHttpUrls.length + config.listenMetricsUrls.length + config.listenConsoleUrls.length;
+  const waitingMax = Math.ceil(connectionsFor(figures?.maxFds() ?? 0) / Math.max(1, portCount));
   const reserve = async (urls: readonly string[]): Promise<ReservedPort[]> => {
     const ports: ReservedPort[] = [];
     const listed = new Set(urls);
     for (const url of listed) {
       if (listed.has(secureTwin(url))) continue;
       const port = await ReservedPort.reserve(url);
+      port.waitingMax = Math.min(port.waitingMax, waitingMax);
       port.plainToo = isSecureUrl(url) && [...listed].some((u) => secureTwin(u) === url);
       undo.push(() => port.close());
       ports.push(port);
@@ -202,6 +209,7 @@ export async function openFront(parts: FrontParts): Promise<Front> {
           ...common,
           grpc: noGrpc,
           http: metricsRoutes(routes),
+          shareMax: metricsShare,
           http1Only,
           tls: securedMetrics(port),
           plainToo: port.plainToo,

@@ -7,10 +7,7 @@
  */
 import { DiskError, type Disk, type DiskFile } from '../../base/disk.ts';
 
-/**
- * Number of segments that may always be open, which is enough for a store of 6 GiB. The member
- * reserves 150 descriptors for itself, including those of the log and the index.
- */
+/** Number of segments that may be open by default, which is enough for a store of 6 GiB. */
 export const openSegmentsMin = 96;
 
 /** Errors of `open` after which closing another file may help. */

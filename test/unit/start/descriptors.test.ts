@@ -8,5 +8,12 @@ it('clients leave descriptors to the log, the store and peers', () => {
 });
 
 it('the store gets more only from those that clients cannot use', () => {
-  expect([0, 64, 1024, 20_150, 20_950, 65_536, 1 << 20].map(openSegmentsFor)).toEqual([96, 96, 96, 96, 196, 4096, 4096]);
+  expect([0, 64, 1024, 2048, 20_300, 21_100, 65_536, 1 << 20].map(openSegmentsFor)).toEqual([96, 16, 16, 96, 96, 196, 4096, 4096]);
 });
+
+it.each([400, 1024, 2047, 2048, 4096, 20_000, 20_300])(
+  'of %d, full ports and a large store leave enough for Node, log and peers',
+  (all) => {
+    expect(all - connectionsFor(all) - openSegmentsFor(all)).toBeGreaterThanOrEqual(130);
+  },
+);

@@ -49,6 +49,24 @@ describe('the ports of a configuration', () => {
     expect(undo).toHaveLength(5);
   });
 
+  it('let as many clients wait as the descriptors allow', async () => {
+    const config = configOf({ listenClientUrls: ['http://127.0.0.1:0'], listenMetricsUrls: ['http://127.0.0.1:0'] });
+    const [port] = (await reservePorts(config, silentLog, undo, { maxFds: () => 40 } as ProcessFigures)).client;
+    let closed = 0;
+    await new Promise<void>((resolve) => {
+      for (let i = 0; i < 15; i++)
+        connect(port?.number ?? 0, '127.0.0.1')
+          .on('error', () => undefined)
+          .on('close', () => ++closed === 5 && resolve());
+    });
+    let waited = 0;
+    port?.serve((socket) => {
+      waited++;
+      socket.destroy();
+    });
+    expect(waited).toBe(10);
+  });
+
   it('one that is in use is told, and those taken before are given back', async () => {
     const taken = await takenPort();
     const config = configOf({ listenClientUrls: ['http://127.0.0.1:0', `http://127.0.0.1:${taken}`] });

@@ -102,6 +102,12 @@ describe('a port', () => {
     expect(await isServed()).toBe(true);
   });
 
+  it('may get only a share of them', async () => {
+    await listen({ connectionsMax: 40 }, { shareMax: 1 / 4 });
+    await Promise.all(Array.from({ length: 10 }, () => answered(dial(get('/')))));
+    expect(await isServed()).toBe(false);
+  });
+
   it('has few of those that have not said yet what they are', async () => {
     await listen({ handshakesMax: 2 });
     const [a] = [dial(), dial()];
