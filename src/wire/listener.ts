@@ -20,7 +20,7 @@ import { Http1Binding } from './http1.ts';
 import type { HttpHandler, UpgradeHandler } from './http.ts';
 import { plainText, respond } from './http-answers.ts';
 import { Http2Binding } from './http2.ts';
-import { Port, type ListenAddress } from './port.ts';
+import { Port, type ListenAddress, type SharedConnections } from './port.ts';
 import type { GrpcServer } from './server-call.ts';
 import { secretOf, serverAlert } from './tls-alert.ts';
 import { handshakeError } from './tls-words.ts';
@@ -64,10 +64,6 @@ export interface ListenerOptions {
   readonly ownConnections?: number | undefined;
   /** The largest share of the limit that this port may use; default: 1. */
   readonly shareMax?: number | undefined;
-}
-
-export interface SharedConnections {
-  open: number;
 }
 
 /** Enough for probes and metrics to be answered while clients use up the limit. */

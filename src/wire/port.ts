@@ -23,10 +23,24 @@ const waitingMax = 1024;
 /** Length of the kernel's queue while the process is busy. */
 const backlog = 4096;
 
+/** The connections that count against one limit. */
+export interface SharedConnections {
+  open: number;
+}
+
+/** Limits the connections that wait until a port is served; further ones are closed. */
+export interface WaitingRoom {
+  /** Waiting connections count here, since they hold descriptors as served ones do. */
+  readonly shared: SharedConnections;
+  readonly sharedMax: number;
+  /** Connections that may wait although other ports have used up the limit. */
+  readonly own: number;
+}
+
 export class Port {
   readonly #server: Server;
-  /** Connections that may wait until the port is served; further ones are closed. */
-  waitingMax = waitingMax;
+  /** Set this before the first connection arrives. */
+  room: WaitingRoom = { shared: { open: 0 }, sharedMax: waitingMax, own: 0 };
   #waiting: Socket[] = [];
   #serve: ((socket: Socket) => void) | undefined;
 
@@ -38,8 +52,14 @@ export class Port {
         return;
       }
       socket.on('error', () => socket.destroy());
-      if (this.#waiting.length >= this.waitingMax) socket.destroy();
-      else this.#waiting.push(socket);
+      const { shared, sharedMax, own } = this.room;
+      const here = this.#waiting.length;
+      if (here >= waitingMax || (here >= own && shared.open >= sharedMax)) {
+        socket.destroy();
+        return;
+      }
+      this.#waiting.push(socket);
+      shared.open++;
     });
   }
 
@@ -70,15 +90,17 @@ export class Port {
    */
   serve(accept: (socket: Socket) => void): void {
     this.#serve = accept;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const socket of waiting) if (!socket.destroyed) accept(socket);
+    for (const socket of this.#takeWaiting()) if (!socket.destroyed) accept(socket);
+  }
+
+  #takeWaiting(): Socket[] {
+    this.room.shared.open -= this.#waiting.length;
+    return this.#waiting.splice(0);
   }
 
   /** Accepts no more connections. Existing ones belong to their server. */
   close(): void {
-    for (const socket of this.#waiting) socket.destroy();
-    this.#waiting = [];
+    for (const socket of this.#takeWaiting()) socket.destroy();
     this.#server.close();
   }
 }

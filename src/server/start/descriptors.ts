@@ -11,6 +11,9 @@ const openSegmentsMax = 4096;
 /** The store takes this share of the descriptors that are left over. */
 const storeShare = 1 / 8;
 
+/** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
+export const ownPeerConnections = 64;
+
 const isFew = (descriptors: number): boolean => descriptors > 0 && descriptors < few.descriptors;
 
 /** The number of client connections for which there are enough file descriptors. */
@@ -20,6 +23,12 @@ export function connectionsFor(descriptors: number): number {
   const reserved = isFew(descriptors) ? few.reserved : reservedDescriptors;
   const free = descriptors > 2 * reserved ? descriptors - reserved : descriptors >> 1;
   return Math.max(1, Math.min(connectionsMax, free));
+}
+
+/** The reserve covers the own connections of one peer port. Those of further ones are taken from the clients. */
+export function connectionsBeside(peerPorts: number, descriptors: number): number {
+  const all = connectionsFor(descriptors);
+  return isPlenty(descriptors) ? all : all - Math.min(all >> 1, Math.max(0, peerPorts - 1) * ownPeerConnections);
 }
 
 /** Whether clients and peers can each have their full number of connections, beside all open segments. */

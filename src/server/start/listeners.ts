@@ -2,7 +2,7 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
-import { connectionsFor, isPlenty } from './descriptors.ts';
+import { connectionsBeside, isPlenty, ownPeerConnections } from './descriptors.ts';
 import type { Undo } from './undo.ts';
 import type { Log } from '../../base/log.ts';
 import { HandlerTable } from '../../wire/call.ts';
@@ -11,7 +11,8 @@ import { plainText, respond } from '../../wire/http-answers.ts';
 import { limitsAsked, type WireLimits } from '../../wire/limits.ts';
 import type { TlsFiles } from '../../host/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { Listener, ListenerTls, SharedConnections } from '../../wire/listener.ts';
+import type { Listener, ListenerTls } from '../../wire/listener.ts';
+import type { SharedConnections } from '../../wire/port.ts';
 import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { isSecureUrl } from '../config/tls.ts';
@@ -39,17 +40,17 @@ import type { Tracing } from '../observe/tracing.ts';
 const requestMs = 5000;
 /** Time for clients to read the end of their streams and to disconnect, ms. */
 const graceMs = 2000;
-/** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
-const ownPeerConnections = 64;
+/** Clients that may wait at a port although other ports have used up the limit: as many as it takes once it is served. */
+const ownWaitingClients = 8;
 /** A port for metrics often has no authentication, and must not take all connections from clients. */
 const metricsShare = 1 / 4;
 
-const connectionCounts = new WeakMap<ServerOptions, SharedConnections>();
+const connectionCounts = new WeakMap<ServerConfig, SharedConnections>();
 
 /** The count that the ports of one member share. They are opened at different steps of its start. */
-function connectionsOf(options: ServerOptions): SharedConnections {
-  const shared = connectionCounts.get(options) ?? { open: 0 };
-  connectionCounts.set(options, shared);
+function connectionsOf(config: ServerConfig): SharedConnections {
+  const shared = connectionCounts.get(config) ?? { open: 0 };
+  connectionCounts.set(config, shared);
   return shared;
 }
 
@@ -67,16 +68,14 @@ export const noPorts: Ports = { client: [], http: [], peer: [], metrics: [], con
 /** Binds the ports before any data is changed: if one is in use, no data directory is created. */
 export async function reservePorts(config: ServerConfig, log: Log, undo: Undo, figures?: ProcessFigures): Promise<Ports> {
   // Clients that wait for the member to be ready must leave it the descriptors to reach its peers.
-  const portCount =
-    config.listenClientUrls.length + config.listenClientHttpUrls.length + config.listenMetricsUrls.length + config.listenConsoleUrls.length;
-  const waitingMax = Math.ceil(connectionsFor(figures?.maxFds() ?? 0) / Math.max(1, portCount));
-  const reserve = async (urls: readonly string[]): Promise<ReservedPort[]> => {
+  const room = { shared: connectionsOf(config), sharedMax: wireLimits(config, figures).connectionsMax };
+  const reserve = async (urls: readonly string[], own = ownWaitingClients): Promise<ReservedPort[]> => {
     const ports: ReservedPort[] = [];
     const listed = new Set(urls);
     for (const url of listed) {
       if (listed.has(secureTwin(url))) continue;
       const port = await ReservedPort.reserve(url);
-      port.waitingMax = Math.min(port.waitingMax, waitingMax);
+      port.room = { ...room, own };
       port.plainToo = isSecureUrl(url) && [...listed].some((u) => secureTwin(u) === url);
       undo.push(() => port.close());
       ports.push(port);
@@ -84,7 +83,7 @@ export async function reservePorts(config: ServerConfig, log: Log, undo: Undo, f
     return ports;
   };
   log.info('configuring peer listeners', { 'listen-peer-urls': config.listenPeerUrls });
-  const peer = await reserve(config.listenPeerUrls);
+  const peer = await reserve(config.listenPeerUrls, ownPeerConnections);
   log.info('configuring client listeners', { 'listen-client-urls': config.listenClientUrls });
   const client = await reserve(config.listenClientUrls);
   const http = await reserve(config.listenClientHttpUrls);
@@ -191,7 +190,7 @@ export async function openFront(parts: FrontParts): Promise<Front> {
   const http1Only = true;
   const settleMs = requestMs + 2 * config.electionMs;
   const doors: (() => Promise<void>)[] = [];
-  const common = { log, shared: connectionsOf(options) };
+  const common = { log, shared: connectionsOf(config) };
   const serveFront = (port: ReservedPort, listener: Listener): (() => Promise<void>) => {
     doors.push(() => listener.finishCalls(settleMs));
     return serve(port, listener, graceMs);
@@ -324,7 +323,7 @@ export async function openPeerDoor(
   const [{ GrpcServer }, { Listener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
   const grpc = new GrpcServer({ table: new HandlerTable(), limits: wireLimits(config, options.figures), clock });
   // With few descriptors, peers and clients count together, so that the log can still open its files.
-  const shared = isPlenty(options.figures?.maxFds() ?? 0) ? { open: 0 } : connectionsOf(options);
+  const shared = isPlenty(options.figures?.maxFds() ?? 0) ? { open: 0 } : connectionsOf(config);
   const common = { grpc, log, shared, ownConnections: ownPeerConnections };
   const lookup =
     tls === undefined || config.peerTls.skipClientSanVerification
@@ -356,7 +355,7 @@ export function wireLimits(config: ServerConfig, figures?: ProcessFigures): Wire
       keepaliveIntervalMs: config.grpcKeepaliveIntervalMs,
       keepaliveTimeoutMs: config.grpcKeepaliveTimeoutMs,
     }),
-    connectionsMax: connectionsFor(descriptors),
+    connectionsMax: connectionsBeside(config.listenPeerUrls.length, descriptors),
     recvMessageBytesMax: config.maxRequestBytes + 512 * 1024,
   };
 }

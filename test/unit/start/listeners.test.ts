@@ -54,7 +54,7 @@ describe('the ports of a configuration', () => {
     const [port] = (await reservePorts(config, silentLog, undo, { maxFds: () => 40 } as ProcessFigures)).client;
     let closed = 0;
     await new Promise<void>((resolve) => {
-      for (let i = 0; i < 15; i++)
+      for (let i = 0; i < 25; i++)
         connect(port?.number ?? 0, '127.0.0.1')
           .on('error', () => undefined)
           .on('close', () => ++closed === 5 && resolve());
@@ -64,7 +64,7 @@ describe('the ports of a configuration', () => {
       waited++;
       socket.destroy();
     });
-    expect(waited).toBe(10);
+    expect(waited).toBe(20);
   });
 
   it('one that is in use is told, and those taken before are given back', async () => {
@@ -94,12 +94,14 @@ describe('the ports of a configuration', () => {
 
 describe('the ports for peers', () => {
   /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
-  async function answered(descriptors: number, count: number): Promise<number[]> {
-    const config = configOf({ listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'] });
+  async function answered(descriptors: number, count: number, before?: (client: number) => Promise<void>): Promise<number[]> {
+    const config = configOf({ listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'], listenClientUrls: ['http://127.0.0.1:0'] });
     const options = { config, clock: new TestClock(), log: silentLog, figures: { maxFds: () => descriptors } };
     const serve = await openPeerDoor(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
     const counts = [];
-    for (const port of (await reservePorts(config, silentLog, undo)).peer) {
+    const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessFigures);
+    await before?.(ports.client[0]?.number ?? 0);
+    for (const port of ports.peer) {
       undo.push(serve(port));
       const ask = (): Promise<boolean> =>
         new Promise((resolve) => {
@@ -113,7 +115,18 @@ describe('the ports for peers', () => {
   }
 
   it('leave descriptors to the log, but each takes 64 connections', async () => {
-    expect(await answered(160, 90)).toEqual([80, 64]);
+    expect(await answered(288, 90)).toEqual([80, 64]);
+  });
+
+  it('count together with the clients that wait for the member to be ready', async () => {
+    const fill = (port: number): Promise<void> =>
+      new Promise((resolve) => {
+        for (let i = 0; i < 81; i++)
+          connect(port, '127.0.0.1')
+            .on('error', () => undefined)
+            .on('close', () => resolve());
+      });
+    expect(await answered(288, 90, fill)).toEqual([64, 64]);
   });
 
   it('take more where descriptors are plenty', async () => {
