@@ -34,7 +34,14 @@ async function loadConnections() {
   ({ connectHttp2 } = await import(`data:text/javascript,${encodeURIComponent(text)}`));
 }
 
-const clientOf = ({ endpoint }) => library().connect({ endpoints: [endpoint], requestTimeoutMs: catchUpMsMax, connect: connectHttp2 });
+const clientOf = ({ endpoint }) =>
+  library().connect({
+    endpoints: [endpoint],
+    requestTimeoutMs: catchUpMsMax,
+    reachTimeoutMs: catchUpMsMax,
+    connectTimeoutMs: catchUpMsMax,
+    connect: connectHttp2,
+  });
 
 /** Puts at a fixed rate, whether or not the earlier ones were answered. */
 class SteadyPuts {
