@@ -366,7 +366,7 @@ export interface BackendView {
   release(): void;
 }
 
-/** Size and CRC-32 of a file. */
+/** Size and checksum of a file. */
 export interface FileSum {
   readonly bytes: number;
   readonly crc: number;

@@ -3,7 +3,6 @@
  * every few megabytes: a sync of a whole file would keep the disk busy for 0.1 s, and the
  * write-ahead log would wait.
  */
-import { crc32 } from 'node:zlib';
 import type { DiskError, DiskFile, DiskOp } from '../../base/disk.ts';
 import { type Submit, syncEveryBytes } from '../../store/files.ts';
 
@@ -34,14 +33,12 @@ export class IncomingFile {
   #isFinishing = false;
   #failed = false;
   bytes = 0;
-  crc = 0;
 
   constructor(options: IncomingFileOptions) {
     this.#options = options;
   }
 
   write(chunk: Uint8Array): void {
-    this.crc = crc32(chunk, this.crc);
     for (let at = 0; at < chunk.length;) {
       const piece = (this.#piece ??= this.#options.spare.pop() ?? Buffer.allocUnsafeSlow(pieceBytes));
       const part = chunk.subarray(at, at + pieceBytes - this.#pieceUsed);

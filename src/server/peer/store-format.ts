@@ -9,7 +9,7 @@
  *   u32 length, JSON               `Announcement`
  *   for each file that is sent:
  *     u32 length, JSON             `FileHead`
- *     the file;  u32               its CRC-32
+ *     the file;  u32               its checksum (`file-checksum.ts`)
  *   u32 0
  *
  * A refused request gets an error status. Otherwise, the status is 200 once everything has arrived.

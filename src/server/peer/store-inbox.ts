@@ -128,8 +128,8 @@ export class StoreInbox {
   }
 
   /** Gives a whole file its name once it is synced. `done` is not called after an error. */
-  finish(incoming: IncomingFile, name: string, done: () => void): void {
-    const { bytes, crc } = incoming;
+  finish(incoming: IncomingFile, name: string, crc: number, done: () => void): void {
+    const { bytes } = incoming;
     const epoch = this.#epoch;
     incoming.finish(`${this.#path}/${name}`, () => {
       if (epoch === this.#epoch) this.#held.set(name, { bytes, crc });

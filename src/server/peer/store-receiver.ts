@@ -7,6 +7,7 @@ import { isIndexFile } from '../../store/revlog/index-files.ts';
 import { RecordCheck } from '../../store/revlog/record-check.ts';
 import type { HttpRequest } from '../../wire/http.ts';
 import { BodyParts } from './body-parts.ts';
+import { checksumFor } from './file-checksum.ts';
 import type { IncomingFile } from './incoming-file.ts';
 import { jsonBytesMax, parseAnnouncement, parseFileHead } from './store-format.ts';
 import type { Delivery, StoreInbox } from './store-inbox.ts';
@@ -123,6 +124,7 @@ class StoreReceiver {
       this.#names.add(name);
       // With an index, nothing else reads every row before the store is used.
       const records = isSegment ? new RecordCheck() : undefined;
+      const checksum = checksumFor(name);
       // The index comes first. Without one, all segments are read again at once to build it.
       this.#hasIndex ||= !isSegment;
       const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge && this.#hasIndex, (error, synced) => {
@@ -133,21 +135,26 @@ class StoreReceiver {
         bytes,
         (chunk) => {
           records?.push(chunk);
+          checksum.push(chunk);
           this.#unsyncedBytes += chunk.length;
           file.write(chunk);
           this.#pace();
         },
-        () => this.#parts.whole(4, (crc) => this.#endFile(file, name, crc.readUInt32BE(0), records)),
+        () =>
+          this.#parts.whole(4, (sent) => {
+            if (sent.readUInt32BE(0) === checksum.value) this.#endFile(file, name, checksum.value, records);
+            else this.#fail('decode', `${name} arrived with another checksum`);
+          }),
       );
     });
   }
 
   #endFile(file: IncomingFile, name: string, crc: number, records: RecordCheck | undefined): void {
-    if (crc !== file.crc) return this.#fail('decode', `${name} arrived with another checksum`);
-    if (records?.isWhole === false) return this.#fail('save', `${name}: record with a wrong checksum at ${records.offset}`);
+    if (records?.isWhole === false)
+      return this.#fail('save', `${name}: record with a wrong checksum at ${records.offset}, by the sender's disk or the network`);
     this.#file = undefined;
     this.#unfinishedFiles++;
-    this.#inbox.finish(file, name, () => {
+    this.#inbox.finish(file, name, crc, () => {
       this.#unfinishedFiles--;
       this.#goOn(undefined);
     });

@@ -3,10 +3,10 @@
  * they are sent unchanged. Files that the member already has from an interrupted transfer are
  * omitted, and so is an index that it does not read.
  */
-import { crc32 } from 'node:zlib';
 import { type DiskFile, type DiskThread, uncachedBytesMin } from '../../base/disk.ts';
 import type { Message } from '../../raft/types.ts';
 import type { StoreFile, StoreFiles } from '../../store/backend.ts';
+import { checksumFor } from './file-checksum.ts';
 import { framedMessage } from './snapshot-sender.ts';
 import { framedJson, type HeldFiles, storePath, storeTaken, u32 } from './store-format.ts';
 import { type Upload, upload, type UploadAnswer, type UploadBody, type UploadDone, type UploadOptions } from './upload.ts';
@@ -78,7 +78,7 @@ async function writeFile(to: UploadBody, from: StoreFile, reader: PieceReader, u
   const { file, bytes } = from.open();
   try {
     await to.write(framedJson({ name: from.name, bytes }));
-    let crc = 0;
+    const checksum = checksumFor(from.name);
     let next = reader.read(file, 0, bytes, uncached);
     for (let at = 0; at < bytes;) {
       const piece = await next;
@@ -86,11 +86,11 @@ async function writeFile(to: UploadBody, from: StoreFile, reader: PieceReader, u
       at += piece.length;
       // Read on while this piece is sent.
       if (at < bytes) next = reader.read(file, at, bytes, uncached);
-      crc = crc32(piece, crc);
+      checksum.push(piece);
       await to.write(piece, () => reader.giveBack(piece));
     }
-    await to.write(u32(crc));
-    from.sum = { bytes, crc };
+    await to.write(u32(checksum.value));
+    from.sum = { bytes, crc: checksum.value };
   } finally {
     file.close();
   }

@@ -193,7 +193,8 @@ describe('a delivery', () => {
   });
 
   it.each<[string, (body: Buffer) => Buffer, string]>([
-    ['a flipped bit', (b) => ((b[b.length - 2000] = (b[b.length - 2000] as number) ^ 1), b), 'decode'],
+    ['a flipped bit', (b) => ((b[b.length - 2000] = (b[b.length - 2000] as number) ^ 1), b), 'save'],
+    ['a flipped bit in the checksum of a file', (b) => ((b[b.length - 5] = (b[b.length - 5] as number) ^ 1), b), 'decode'],
     ['no end', (b) => b.subarray(0, b.length - 1), 'decode'],
     ['no message', (b) => b.fill(0xff, 0, 8), 'decode'],
     ['a name that leads elsewhere', (b) => (b.write('../../', b.indexOf('"name":"') + 8), b), 'decode'],
