@@ -394,6 +394,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
 
   it('shows a lost folder, which `apply` brings back', async () => {
     const following = await follow();
+    // Changes get no time until the run has caught up, and a later test wants the times of these.
+    await client.put('followed', 'yes');
+    await until('the run to catch up', async () => (await backup('show', 'followed').catch(() => '')).includes('yes'));
     await client.put('folder/a', '1');
     const { revision } = (await client.put('folder/b', '2')).header;
     await client.delete('folder/', { prefix: true });
