@@ -75,7 +75,7 @@ function pythonPackages(name, requirements) {
 
 function python() {
   if (!has('python3')) return 'python3 is missing: its clients are skipped, and so is moto, which speaks S3';
-  pythonPackages('python', join(top, 'test/clients/python/requirements.txt'));
+  pythonPackages('python', join(top, 'test/system/clients/python/requirements.txt'));
   pythonPackages('moto', join(top, 'test/s3/requirements.txt'));
   const server = join(bin, 'moto_server');
   rmSync(server, { force: true });
@@ -96,7 +96,7 @@ function jars(name, pom) {
 
 function java() {
   if (!has('java') || !has('mvn')) return 'java or mvn is missing: the Java client is skipped';
-  jars('java', join(top, 'test/clients/java/pom.xml'));
+  jars('java', join(top, 'test/system/clients/java/pom.xml'));
   return undefined;
 }
 
@@ -109,7 +109,7 @@ function zookeeper() {
 function rust() {
   if (!has('cargo') || !has('protoc')) return 'cargo, or protoc with its include files, is missing: the Rust client is skipped';
   const target = join(cache, 'rust');
-  run('cargo', ['build', '--target-dir', target], { cwd: join(top, 'test/clients/rust') });
+  run('cargo', ['build', '--target-dir', target], { cwd: join(top, 'test/system/clients/rust') });
   copyFileSync(join(target, 'debug/rustcheck'), join(bin, 'rustcheck'));
   return undefined;
 }
@@ -118,7 +118,7 @@ function node() {
   const dir = join(cache, 'node');
   if (existsSync(join(dir, 'node_modules/etcd3'))) return undefined;
   mkdirSync(dir, { recursive: true });
-  for (const f of ['package.json', 'package-lock.json']) copyFileSync(join(top, 'test/clients/node', f), join(dir, f));
+  for (const f of ['package.json', 'package-lock.json']) copyFileSync(join(top, 'test/system/clients/node', f), join(dir, f));
   run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: dir });
   return undefined;
 }

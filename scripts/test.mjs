@@ -3,7 +3,7 @@
 import { relative } from 'node:path';
 import { startVitest } from 'vitest/node';
 
-const quick = ['test/tidy.test.ts', 'test/datadriven', 'test/unit', 'test/processes/server.test.ts'];
+const quick = ['test/tidy.test.ts', 'test/datadriven', 'test/unit', 'test/smoke/server.test.ts'];
 /** Those of them that try a crash or a flipped bit at every place, long random runs, and every command line that was recorded. */
 const long = [
   ...['store/revlog/bitflip', 'store/revlog/crash', 'store/revlog/model', 'store/revlog/segment-numbers', 'store/revlog/index-load'],

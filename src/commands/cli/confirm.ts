@@ -13,7 +13,7 @@ import type { FlagSpec } from './spec.ts';
 
 /**
  * The flags of a command that changes members, users, roles, versions or much data. The command
- * must call `mayProceed` before it acts; `test/unit/commands/protected.test.ts` runs the examples
+ * must call `mayProceed` before it acts; `test/integration/commands/protected.test.ts` runs the examples
  * of all commands to find those that do not.
  */
 export const guardFlags: readonly FlagSpec[] = [

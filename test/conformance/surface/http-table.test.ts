@@ -6,10 +6,10 @@ import { surfaceTable } from './surface-table.ts';
 
 /** Rows that need a state of their own, and where they are tested. */
 const elsewhere: readonly (readonly [(row: Readonly<Record<string, string>>) => boolean, string])[] = [
-  [(r) => r['listener'] === 'peer', 'peer protocol: test/unit/peer, test/robustness, test/conformance/mixed'],
+  [(r) => r['listener'] === 'peer', 'peer protocol: test/unit/server/peer, test/system/robustness, test/system/etcd/mixed'],
   [(r) => r['listener'] === 'grpc-proxy', 'the proxy’s own tests'],
-  [(r) => (r['query_or_request_headers'] ?? '').includes('Host not in'), '--host-whitelist: test/robustness/bad-input'],
-  [(r) => (r['query_or_request_headers'] ?? '').includes('TLS client cert'), 'auth: test/unit/auth'],
+  [(r) => (r['query_or_request_headers'] ?? '').includes('Host not in'), '--host-whitelist: test/system/robustness/bad-input'],
+  [(r) => (r['query_or_request_headers'] ?? '').includes('TLS client cert'), 'auth: test/unit/server/auth'],
   [(r) => r['status'] === '503', 'needs an alarm or a lost leader: test/data/api recordings'],
   [(r) => (r['path'] ?? '').includes('gRPC code map') || (r['path'] ?? '').includes('streaming'), 'test/data/api recordings'],
   [(r) => (r['path'] ?? '') === '(no HTTP binding)', 'no path'],

@@ -1,7 +1,7 @@
 // The longest time of each kind of work, since the last reading.
 import { expect, it } from 'vitest';
 import { TurnTimes } from '../../../src/base/turn-times.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { TestClock } from '../server/mvcc/test-clock.ts';
 
 it('tells the longest time of each kind of work, and begins anew with each reading', () => {
   const clock = new TestClock();

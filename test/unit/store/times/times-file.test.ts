@@ -7,7 +7,7 @@ import { TimesFile } from '../../../../src/store/times/times-file.ts';
 import { TimesTable } from '../../../../src/store/times/times-table.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { random } from '../../../support/random.ts';
-import { TestClock } from '../../mvcc/test-clock.ts';
+import { TestClock } from '../../server/mvcc/test-clock.ts';
 
 const path = 'm/revision-times';
 

@@ -1,0 +1,71 @@
+// What etcd's own tools said to recorded command lines, and what ours say in one process: all scenarios in which one thing happens at a time.
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { PasswordWorker } from '../../../src/host/password-worker.ts';
+import { startMember } from '../../../src/server/embed.ts';
+import { areas, type Scenario } from './corpus.ts';
+import { ScenarioRun, type Programs } from './scenario.ts';
+import { commandLine } from '../../support/command-line.ts';
+
+const programs: Programs = {
+  control: [],
+  util: [],
+  server: [],
+  merged: true,
+  inside: {
+    async start(flags) {
+      const values: Record<string, string> = {};
+      const rest = [...flags];
+      for (let flag = rest.shift()?.slice(2); flag !== undefined; flag = rest.shift()?.slice(2)) {
+        const [, given = flag, value = rest.shift() ?? ''] = /^([^=]+)=(.*)$/.exec(flag) ?? [];
+        values[given] = value;
+      }
+      const { name, 'data-dir': _inMemory, ...others } = values;
+      const member = await startMember({ name, listen: others['listen-client-urls'], flags: others });
+      return () => member.close();
+    },
+    async run(tool, args, { stdin, ...options }) {
+      const { code, out, err } = await commandLine(tool === 'util' ? ['util', ...args] : args, {
+        ...options,
+        ...(stdin === undefined ? {} : { stdin }),
+      });
+      return { exit: code ?? -1, stdout: out, stderr: err };
+    },
+  },
+};
+
+/** Those that mostly wait: for a member that is not there, a warning of two seconds, a cluster that settles. */
+const patient = new Set(['unreachable', 'one-of-two', 'range-warning', 'strict-reconfiguration', 'interactive-errors']);
+
+const oneAtATime = ({ name, slow, server, steps }: Scenario): boolean =>
+  slow !== true &&
+  !patient.has(name) &&
+  (server === undefined || server === false || (server.tls ?? server.members ?? server.second ?? server.spare) === undefined) &&
+  // A restore writes by the disk threads of the built program.
+  steps.every(
+    (s) =>
+      s.file !== undefined || (s.run !== undefined && s.background === undefined && s.stdin_open !== true && !s.run.includes('restore')),
+  );
+
+// A bcrypt hash takes the thread of the built program, and time.
+const passwords = new Map<string, string>();
+beforeAll(() => {
+  vi.spyOn(PasswordWorker.prototype, 'hash').mockImplementation((password, _cost, done) => {
+    passwords.set(`$2a$04$${password}`, password);
+    done(undefined, `$2a$04$${password}`);
+  });
+  vi.spyOn(PasswordWorker.prototype, 'compare').mockImplementation((password, hash, done) =>
+    done(undefined, passwords.get(hash) === password),
+  );
+});
+afterAll(() => {
+  vi.restoreAllMocks();
+});
+
+for (const { area, scenarios } of areas()) {
+  const some = scenarios.filter(oneAtATime).map((s) => [s.name, s] as const);
+  if (some.length > 0)
+    it.each(some)(`${area}: %s`, async (_name, scenario) => {
+      const run = new ScenarioRun(programs, scenario, { settleMs: 0, certificates: () => ({}) });
+      expect(await run.run()).toEqual([]);
+    });
+}

@@ -1,0 +1,130 @@
+// The gateway and the gRPC proxy from their flags on: what goes through them, and why one does not start.
+import { join } from 'node:path';
+import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { Client } from '../../../../src/client/client.ts';
+import { Flags } from '../../../../src/commands/cli/flags.ts';
+import type { Invocation } from '../../../../src/commands/cli/invocation.ts';
+import { gateway, grpcProxy } from '../../../../src/commands/proxy/commands.ts';
+import { startGateway } from '../../../../src/commands/proxy/gateway-start.ts';
+import { startGrpcProxy } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
+import * as hostLog from '../../../../src/host/log.ts';
+import * as hostProcess from '../../../../src/host/process.ts';
+import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { Authority } from '../../../support/certificates.ts';
+import { Desk } from '../../../support/command-line.ts';
+import { freePorts, httpGet, scratch } from '../../../support/member.ts';
+import { nobody } from '../../../support/nobody.ts';
+import { written, type Written } from '../../../unit/commands/written.ts';
+
+const place = scratch();
+let desk: Desk;
+beforeAll(async () => {
+  desk = await Desk.open();
+});
+
+/** How what was started is stopped, as a signal would. */
+let stops: (() => Promise<void>)[];
+let said: Written;
+beforeEach(() => {
+  stops = [];
+  vi.spyOn(hostLog, 'createLog').mockReturnValue({ ...silentLog, level: 'info', flush: () => undefined, close: () => undefined });
+  vi.spyOn(hostProcess, 'onUncaught').mockReturnValue(undefined);
+  vi.spyOn(hostProcess, 'onStopSignal').mockImplementation((_log, stop) => void stops.push(stop));
+  said = written();
+});
+afterEach(async () => {
+  said.restore();
+  vi.restoreAllMocks();
+  for (const stop of stops) await stop();
+});
+
+const invocation = ({ commands }: typeof gateway, words: readonly string[]): Invocation => {
+  const flags = new Flags(commands?.[0]?.flags ?? []);
+  flags.parse(words);
+  return { flags } as Invocation;
+};
+const own = (): string => new URL(desk.member.endpoints[0] ?? '').host;
+/** Puts and reads a key there. */
+async function serves(endpoint: string): Promise<void> {
+  const client = new Client({ endpoints: [endpoint], connect: connectHttp2 });
+  try {
+    await client.put('through', 'it', { timeoutMs: 5000 });
+    expect(await client.getText('through', { timeoutMs: 5000 })).toBe('it');
+  } finally {
+    client.close();
+  }
+}
+
+describe('the gateway', () => {
+  const start = (...words: string[]): Promise<number> => startGateway(invocation(gateway, words));
+
+  it('leads to a member until it is stopped', async () => {
+    const [port] = await freePorts(1);
+    void start(`--listen-addr=127.0.0.1:${port}`, `--endpoints=http://${own()}`);
+    await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
+    await serves(`127.0.0.1:${port}`);
+    expect([said.out, said.err]).toEqual(['', '']);
+  });
+
+  it.each([
+    [['--endpoints=http://a'], 'error parsing endpoint "a"'],
+    [['--listen-addr=nowhere'], 'failed to validate listen address: nowhere\n'],
+    [['--endpoints='], 'no endpoints found\n'],
+    [
+      [`--endpoints=${nobody}`, `--listen-addr=${nobody}`],
+      `SRV or endpoint (${nobody}->${nobody}) should not resolve to the gateway listen addr (${nobody})\n`,
+    ],
+  ])('does not start with %j', async (words, why) => {
+    expect(await start(...words)).toBe(1);
+    expect([said.out, said.err, stops]).toEqual([why, '', []]);
+  });
+
+  it('does not start at a port that is taken', async () => {
+    expect(await start(`--listen-addr=${own()}`, `--endpoints=${nobody}`)).toBe(1);
+    expect(said.err).toBe(`listen tcp ${own()}: bind: address already in use\n`);
+  });
+});
+
+describe('the gRPC proxy', () => {
+  const start = (...words: string[]): Promise<number> => startGrpcProxy(invocation(grpcProxy, words));
+
+  it('serves clients below its prefix, and tells of itself and of a member', async () => {
+    const [port, metricsPort] = await freePorts(2);
+    const address = `127.0.0.1:${port}`;
+    const words = [`--listen-addr=${address}`, `--advertise-client-url=${address}`, `--metrics-addr=http://127.0.0.1:${metricsPort}`];
+    void start(...words, `--endpoints=${own()}`, '--namespace=ns/');
+    await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
+    await serves(address);
+    expect(await desk.pairs('ns/')).toEqual({ 'ns/through': 'it' });
+    for (const from of [port, metricsPort]) {
+      const page = (path: string): ReturnType<typeof httpGet> => httpGet(`http://127.0.0.1:${from}${path}`);
+      expect((await page('/metrics')).body).toContain('etcd_server_has_leader 1');
+      expect((await page('/proxy/metrics')).body).toContain('etcd_grpc_proxy_');
+      expect([(await page('/health')).status, (await page('/proxy/health')).status]).toEqual([200, 200]);
+      expect((await page('/debug/pprof/')).status).toBe(404);
+    }
+  });
+
+  it('does not start with files that cannot be used, or without members', async () => {
+    const authority = new Authority(join(place.dir, 'ca'));
+    const named = authority.issue('named');
+    const none = join(place.dir, 'none');
+    const refused: readonly (readonly [readonly string[], string])[] = [
+      [['--listen-addr=nowhere'], 'listen tcp: address nowhere: missing port in address'],
+      [['--endpoints='], 'etcdclient: no available endpoints'],
+      [['--cert=a'], 'KeyFile and CertFile must both be present[key: , cert: a]'],
+      [[`--cert=${none}`, '--key=b'], `open ${none}: no such file or directory`],
+      [[`--cacert=${none}`], `open ${none}: no such file or directory`],
+      [[`--cert=${named.cert}`, `--key=${named.key}`], `cert has non empty Common Name (named): ${named.cert}`],
+      [['--resolver-ttl=1'], 'invalid resolver-prefix ""'],
+    ];
+    for (const [words, why] of refused) {
+      const before = said.err.length;
+      const to = words[0] === '--endpoints=' ? [] : [`--endpoints=${own()}`];
+      expect(await start(...words, ...to)).toBe(1);
+      expect(said.err.slice(before)).toBe(`${why}\n`);
+    }
+    expect(stops).toEqual([]);
+  });
+});

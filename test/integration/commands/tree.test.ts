@@ -1,0 +1,296 @@
+// The tree of commands as a whole: what etcd's own tools have of it, its manual pages, its help, and the faces that are no commands.
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { type CommandSpec, type FlagSpec, withoutTsetcdOnly } from '../../../src/commands/cli/spec.ts';
+import { globalFlags } from '../../../src/commands/cli/globals.ts';
+import { root } from '../../../src/commands/client-commands.ts';
+import { runProgram } from '../../../src/commands/frequent.ts';
+import { frequentRoot } from '../../../src/commands/frequent-commands.ts';
+import { pages } from '../../../src/commands/man.ts';
+import { utilFlags, utilRoot } from '../../../src/commands/util-commands.ts';
+import { serverVersion } from '../../../src/base/version.ts';
+import { commandLine } from '../../support/command-line.ts';
+import { top } from '../../support/member.ts';
+import { written } from '../../unit/commands/written.ts';
+
+/** Each command that does something, with its flags; `-w` is short for one, and a star marks those that stand alone. */
+function linesOf(spec: CommandSpec, name = '', above: readonly FlagSpec[] = []): string[] {
+  const flags = [...above, ...(spec.persistentFlags ?? [])];
+  if (spec.commands !== undefined)
+    return spec.commands.filter((c) => c.hidden !== true).flatMap((c) => linesOf(c, `${name} ${c.name}`.trim(), flags));
+  const shown = [...(spec.flags ?? []), ...flags].map(
+    (f) => `${f.name}${f.short === undefined ? '' : `,${f.short}`}${f.type === 'bool' ? '*' : ''}`,
+  );
+  return [[name, ...shown.sort()].join(' ')];
+}
+
+describe('under the names of etcd', () => {
+  it('etcdctl has the commands and flags that it has', () => {
+    expect(linesOf(withoutTsetcdOnly(root)).sort()).toEqual(
+      [
+        'alarm disarm',
+        'alarm list',
+        'auth disable',
+        'auth enable',
+        'auth status',
+        'check datascale auto-compact* auto-defrag* load prefix',
+        'check perf auto-compact* auto-defrag* load prefix',
+        'compaction physical*',
+        'completion',
+        'defrag cluster*',
+        'del from-key* prefix* prev-kv* range*',
+        'downgrade cancel',
+        'downgrade enable',
+        'downgrade validate',
+        'elect listen,l*',
+        'endpoint hashkv cluster* rev',
+        'endpoint health cluster*',
+        'endpoint status cluster*',
+        'get consistency count-only* from-key* keys-only* limit max-create-rev max-mod-rev min-create-rev min-mod-rev order prefix* print-value-only* rev sort-by stream*',
+        'help',
+        'lease grant',
+        'lease keep-alive once*',
+        'lease list',
+        'lease revoke',
+        'lease timetolive keys*',
+        'lock ttl',
+        'make-mirror dest-cacert dest-cert dest-insecure-transport* dest-key dest-password dest-prefix dest-user max-txn-ops no-dest-prefix* prefix rev',
+        'member add learner* peer-urls',
+        'member list consistency',
+        'member promote',
+        'member remove',
+        'member update peer-urls',
+        'move-leader',
+        'options',
+        'put ignore-lease* ignore-value* lease prev-kv*',
+        'role add',
+        'role delete',
+        'role get',
+        'role grant-permission from-key* prefix*',
+        'role list',
+        'role revoke-permission from-key* prefix*',
+        'snapshot save',
+        'txn interactive,i*',
+        'user add interactive* new-user-password no-password*',
+        'user delete',
+        'user get detail*',
+        'user grant-role',
+        'user list',
+        'user passwd interactive*',
+        'user revoke-role',
+        'version',
+        'watch interactive,i* prefix* prev-kv* progress-notify* rev',
+      ].sort(),
+    );
+  });
+
+  it('etcdutl as well', () => {
+    expect(linesOf(withoutTsetcdOnly(utilRoot)).sort()).toEqual(
+      [
+        'completion',
+        'defrag data-dir',
+        'hashkv rev',
+        'help',
+        'migrate data-dir force* target-version',
+        'snapshot restore bump-revision data-dir initial-advertise-peer-urls initial-cluster initial-cluster-token initial-memory-map-size mark-compacted* name skip-hash-check* wal-dir',
+        'snapshot status',
+        'version',
+      ].sort(),
+    );
+    expect(utilFlags.map((f) => f.name)).toEqual(['timeout', 'write-out']);
+  });
+
+  it('the flags of every command have the defaults of etcdctl', () => {
+    expect(Object.fromEntries(globalFlags.filter((f) => f.default !== undefined).map((f) => [f.name, f.default]))).toEqual({
+      'command-timeout': '5s',
+      'dial-timeout': '2s',
+      endpoints: '127.0.0.1:2379',
+      'insecure-discovery': 'true',
+      'insecure-transport': 'true',
+      'keepalive-time': '2s',
+      'keepalive-timeout': '6s',
+      'write-out': 'simple',
+    });
+  });
+
+  it('a lock and a lease take seconds alone, and our own program takes times', () => {
+    const typeOf = (of: CommandSpec): string | undefined =>
+      of.commands?.find((c) => c.name === 'lock')?.flags?.find((f) => f.name === 'ttl')?.type;
+    expect([typeOf(withoutTsetcdOnly(root)), typeOf(root)]).toEqual(['int', 'seconds']);
+  });
+});
+
+describe('manual pages', () => {
+  it('say what stands in the folder of them', () => {
+    const dir = join(top, 'man');
+    const there = new Map(readdirSync(dir).map((name) => [name, readFileSync(join(dir, name), 'utf8')]));
+    const made = pages();
+    expect([...made.keys()].sort()).toEqual([...there.keys()].sort());
+    for (const [name, text] of made) expect(text, name).toBe(there.get(name));
+  });
+
+  it('are printed one by one, and written together', async () => {
+    const made = pages();
+    expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({ code: 0, stdout: made.get('tsetcd-lease-grant.1') });
+    expect((await commandLine(['man'])).stdout).toBe(made.get('tsetcd.1'));
+    expect(await commandLine(['man', 'no', 'such'])).toMatchObject({ code: 128, stderr: 'Error: no manual page of "no such"\n' });
+    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-man-'));
+    try {
+      expect(await commandLine(['man', '--to', dir])).toMatchObject({ code: 0, stdout: `${made.size} pages written\n` });
+      expect(readdirSync(join(dir, 'man1')).sort()).toEqual([...made.keys()].sort());
+      expect(readFileSync(join(dir, 'man1/tsetcd-put.1'), 'utf8')).toBe(made.get('tsetcd-put.1'));
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
+  });
+});
+
+/** Without line ends and what lines are filled up with. */
+const wordsOf = (text: string): string => text.split(/\s+/).join(' ').trim();
+
+describe('help', () => {
+  it('has usage, prose, flags with their defaults, and examples', async () => {
+    const { stdout } = await commandLine(['lock', '--help']);
+    expect(wordsOf(stdout)).toBe(
+      [
+        'Usage: tsetcd lock <name> [-- command [args...]] [flags]',
+        'Hold a lock',
+        'Waits for a lock, prints the key that holds it, and keeps it until interrupted; or runs a command while holding it and ends with its exit code.',
+        'The command finds the key in ETCD_LOCK_KEY and its revision, which grows with each owner, in ETCD_LOCK_REV. When the lock is lost, the command is not stopped, and standard error tells: guard its writes by that revision.',
+        'With --try or --timeout, a lock that is not free in time ends with exit code 1, and the command is not run.',
+        'Flags:',
+        '--timeout <TIME> wait for the lock at most this long, such as 30s',
+        '--try do not wait: give up when somebody has the lock',
+        '--ttl <seconds> seconds, or a time such as 5m, after which the lock is free when its holder is gone (default: 10)',
+        '-h, --help help for lock',
+        'Examples:',
+        '# one backup at a time tsetcd lock backup -- ./backup.sh --full',
+        '# not at all while another one runs tsetcd lock backup --try -- ./backup.sh',
+        '# until interrupted tsetcd lock backup',
+        'Use "tsetcd options" for a list of global command-line options (applies to all commands).',
+      ].join(' '),
+    );
+    expect(Math.max(...stdout.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100);
+    // One below the other, whether they have a short name or not.
+    expect(stdout).toMatch(/\n {6}--ttl .*\n[^]*\n {2}-h, --help /);
+  });
+
+  it('of a group has its commands, and of a command in it the flags of the group with their variables', async () => {
+    const cluster = "--cluster all members' client URLs instead of --endpoints (env: ETCDCTL_CLUSTER)";
+    expect(wordsOf((await commandLine(['endpoint'], { program: 'etcdctl' })).stdout)).toBe(
+      [
+        'Usage: etcdctl endpoint [command]',
+        'Look at endpoints Health, state and data hash of the given endpoints, or of all members.',
+        `Flags: ${cluster} -h, --help help for endpoint`,
+        'Available Commands: hashkv Show a hash of the data of endpoints health Check that endpoints can commit status Show the state of endpoints',
+        'Use "etcdctl endpoint [command] --help" for more information about a command.',
+        'Use "etcdctl options" for a list of global command-line options (applies to all commands).',
+      ].join(' '),
+    );
+    expect(wordsOf((await commandLine(['endpoint', 'health', '-h'])).stdout)).toContain(`Flags of the group: ${cluster}`);
+  });
+
+  it('of the offline tool has its global flags in it', async () => {
+    const text = wordsOf((await commandLine(['util', 'snapshot', 'status', '-h'])).stdout);
+    expect(text).toContain('Usage: tsetcd util snapshot status <filename> [flags]');
+    expect(text).toContain(
+      'Global flags: --timeout <duration> wait so long for a data directory that is in use; 0 for ever (default: 10s) -w, --write-out <FORMAT> output format: fields, json, protobuf, simple or table (default: "simple")',
+    );
+    expect(text).not.toContain('for a list of global');
+  });
+
+  it('has examples that begin with the name of the program', async () => {
+    const help = async (program: string, ...args: string[]): Promise<string> =>
+      (await commandLine([...args, '--help'], { program })).stdout;
+    expect(await help('tsetcd', 'util', 'hashkv')).toContain('\n  tsetcd util hashkv backup.db\n');
+    expect(await help('tsetcd', 'util', 'snapshot', 'restore')).toContain('\n  tsetcd util snapshot restore backup.db ');
+    expect(await help('etcdutl', 'hashkv')).toContain('\n  etcdutl hashkv backup.db\n');
+  });
+
+  it('after a mistake has no prose', async () => {
+    const { code, stderr } = await commandLine(['lease', 'list', '--no']);
+    expect(code).toBe(1);
+    expect(stderr.split('\n').slice(0, 5)).toEqual([
+      'Error: unknown flag: --no',
+      'Usage: tsetcd lease list [flags]',
+      '',
+      'Flags:',
+      expect.stringContaining('-h, --help'),
+    ]);
+    expect(stderr).not.toContain('Examples');
+  });
+
+  it('lists all global flags, those of ours without a variable', async () => {
+    const all = wordsOf((await commandLine(['options'])).stdout);
+    expect(all).toMatch(/^The following options can be passed to any command: --auth-jwt-token <TOKEN> token /);
+    expect(all).toContain('--hex print bytes and ids in hexadecimal (env: ETCDCTL_HEX) ');
+    expect(all).toContain('--no-pager on a terminal, do not show long tables through PAGER --utf8');
+    expect(wordsOf((await commandLine(['options'], { program: 'etcdctl' })).stdout)).not.toContain('--no-pager');
+  });
+
+  it('knows topics that lead somewhere, and says which do not', async () => {
+    expect(await commandLine(['help', 'lease', 'grant', 'further'])).toMatchObject({ code: 0, stderr: '' });
+    const unknown = await commandLine(['help', 'lease', 'nope']);
+    expect([unknown.code, unknown.stdout, unknown.stderr.split('\n').slice(0, 2)]).toEqual([
+      0,
+      '',
+      ['Unknown help topic [`lease` `nope`]', 'Usage: tsetcd [command]'],
+    ]);
+    const codes = (await commandLine(['help', 'exit-codes'])).stdout.split('\n');
+    expect([codes.length, codes[8]]).toEqual([11, '  130, 143  ended by SIGINT or SIGTERM']);
+    expect((await commandLine(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
+  });
+});
+
+describe('other faces', () => {
+  it('say their version', async () => {
+    for (const [words, program, name] of [
+      [['version'], 'tsetcd', 'tsetcd'],
+      [['util', 'version'], 'tsetcd', 'tsetcd'],
+      [['version'], 'etcdutl', 'etcdutl'],
+    ] as const)
+      expect((await commandLine(words, { program })).stdout).toBe(`${name} version: ${serverVersion}\nAPI version: 3.7\n`);
+    for (const flag of ['-V', '-v', '--version'])
+      expect((await commandLine([flag])).stdout).toMatch(
+        /^tsetcd version: 3\.7\.\d+\nAPI version: 3\.7\nRelease: tsetcd \S+ \(etcd 3\.7\.\d+\)\n$/,
+      );
+  });
+
+  it('a member is not started by a command line of the control tool', async () => {
+    expect(await commandLine(['--hex', 'server'])).toMatchObject({
+      code: 128,
+      stderr: expect.stringContaining('a member is started by') as string,
+    });
+    const flags = (await commandLine(['__complete', 'server', '--'])).stdout.split('\n');
+    expect(flags).toContain('--pre-vote\tAsk before an election whether it could be won.');
+    expect(flags.filter((line) => line.startsWith('--data-dir'))).toEqual([expect.stringMatching(/^--data-dir=\t./)]);
+  });
+
+  it('scripts for shells are made for the name of the program', async () => {
+    const script = async (shell: string, program: string, ...before: string[]): Promise<string> =>
+      (await commandLine([...before, 'completion', shell], { program })).stdout;
+    expect(await script('bash', 'my-etcd')).toMatch(/\ncomplete -F _my_etcd my-etcd\n$/);
+    expect(await script('zsh', 'etcdctl')).toMatch(/^#compdef etcdctl\n[^]*\ncompdef _etcdctl etcdctl\n/);
+    expect(await script('fish', 'tsetcd', 'util')).toMatch(/\ncomplete -c tsetcd -f -a '\(__tsetcd_complete\)'\n$/);
+    expect(await script('powershell', 'tsetcd')).toContain("-CommandName 'tsetcd'");
+  });
+});
+
+describe('the frequent commands alone', () => {
+  it('are those of the whole tool', async () => {
+    expect(frequentRoot.commands?.map((c) => [c.name, root.commands?.includes(c)])).toEqual(
+      ['del', 'get', 'lease', 'put', 'txn', 'watch'].map((name) => [name, true]),
+    );
+    const said = written();
+    try {
+      // Without a key nobody is called.
+      expect(await runProgram('tsetcd', ['put', '--ttl=5'], {})).toBe(128);
+      expect(await runProgram('etcdctl', ['put', '--ttl=5'], {})).toBe(1);
+      expect(said.err).toMatch(/^Error: put command needs 1 argument .*\nError: unknown flag: --ttl\nUsage: etcdctl put /);
+    } finally {
+      said.restore();
+    }
+  });
+});

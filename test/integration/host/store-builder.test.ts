@@ -1,0 +1,109 @@
+// What a thread of its own builds: a store from a bbolt file, and the index of a store that has none.
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Worker } from 'node:worker_threads';
+import { describe, expect, it } from 'vitest';
+import { KeyValue } from '../../../src/api/gen/mvccpb.ts';
+import { type Log, silentLog } from '../../../src/base/log.ts';
+import { RealClock } from '../../../src/host/real-clock.ts';
+import { RealDisk } from '../../../src/host/real-disk.ts';
+import { indexBuilder, storeBuilder } from '../../../src/host/store-builder.ts';
+import { buildBackend } from '../../../src/store/revlog/build-backend.ts';
+import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
+import { hasCheckpoint } from '../../../src/store/revlog/checkpoint.ts';
+import { snapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
+import { scratch } from '../../support/member.ts';
+import { sample, toolOn } from '../../unit/server/offline/harness.ts';
+import { fileOf } from '../../unit/store/bbolt/harness.ts';
+
+const place = scratch();
+
+it.each([false, true])('is whole when the builder says so (without syncs: %s)', async (unsafeNoFsync) => {
+  const [from, to] = [join(place.dir, `file-${unsafeNoFsync}`), join(place.dir, `store-${unsafeNoFsync}`)];
+  writeFileSync(from, await fileOf(sample));
+  await storeBuilder({ unsafeNoFsync })(from, to);
+  expect(await snapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({ revision: 6, totalKey: 3, version: '3.7.0' });
+});
+
+it('is refused with the file’s name when that is no store', async () => {
+  const from = join(place.dir, 'junk');
+  writeFileSync(from, 'junk');
+  await expect(storeBuilder({ unsafeNoFsync: false })(from, join(place.dir, 'none'))).rejects.toMatchObject({
+    code: 'store-build',
+    message: expect.stringContaining(`${from}: `) as string,
+  });
+  expect(existsSync(from)).toBe(true);
+});
+
+describe('the missing index of a store', () => {
+  const make = async (name: string): Promise<string> => {
+    const [from, to] = [join(place.dir, `${name}.db`), join(place.dir, name)];
+    writeFileSync(from, await fileOf(sample));
+    await storeBuilder({ unsafeNoFsync: true })(from, to);
+    rmSync(join(to, 'index.ckpt'));
+    return to;
+  };
+
+  it('is there when the builder says so', async () => {
+    const dir = await make('without-index');
+    const lines: string[] = [];
+    const log: Log = { ...silentLog, warn: (message) => void lines.push(message) };
+    await indexBuilder({ unsafeNoFsync: false })(dir, log);
+    expect(lines).toEqual(['rebuilding the index from the revision log']);
+    expect(hasCheckpoint(new RealDisk(), dir)).toBe(true);
+    expect(await snapshotStatus(toolOn(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
+  });
+
+  it('stays missing beside damaged rows, which the member has to see itself', async () => {
+    const dir = await make('damaged');
+    const segment = join(dir, readdirSync(dir).find((f) => f.endsWith('.seg')) ?? '');
+    const bytes = readFileSync(segment);
+    const at = bytes.indexOf('yyyy');
+    bytes[at] = (bytes[at] ?? 0) ^ 1;
+    writeFileSync(segment, bytes);
+    await indexBuilder({ unsafeNoFsync: true })(dir, silentLog);
+    expect(hasCheckpoint(new RealDisk(), dir)).toBe(false);
+  });
+
+  const fates = ['works', 'is ended', ...(existsSync('/dev/full') ? ['finds the disk full'] : [])];
+
+  it.each(fates)('is read by two threads if the log is long (the second one %s)', async (fate) => {
+    const [disk, clock, dir] = [new RealDisk(), new RealClock(), join(place.dir, `long-${fates.indexOf(fate)}`)];
+    const options = { ...defaultBackendOptions, disk, clock, log: silentLog, dir };
+    const rows = 40_000;
+    const builder = buildBackend({ ...options, segmentBytes: 64 * 1024 });
+    for (let i = 0; i < rows; i++) {
+      const value = KeyValue.encode({
+        ...KeyValue.create(),
+        key: Buffer.from(`key ${(i * 7919) % rows}`),
+        value: Buffer.alloc(300),
+        version: 1,
+      });
+      builder.addRow({ main: i + 2, sub: 0, tombstone: false, value });
+    }
+    await builder.finish();
+    rmSync(join(dir, 'index.ckpt'));
+
+    const threads: Worker[] = [];
+    const started = (worker: Worker): void => {
+      threads.push(worker);
+      if (threads.length !== 2) return;
+      if (fate === 'is ended') void worker.terminate();
+      if (fate === 'finds the disk full') symlinkSync('/dev/full', join(dir, 'index-sort-from-2-0.tmp'));
+    };
+    const errors: unknown[] = [];
+    const log: Log = { ...silentLog, warn: (_message, fields) => void errors.push(fields?.['error'] ?? []) };
+    process.on('worker', started);
+    try {
+      await indexBuilder({ unsafeNoFsync: true })(dir, log);
+    } finally {
+      process.off('worker', started);
+    }
+    expect(threads).toHaveLength(2);
+    expect(errors.flat()).toEqual(fate === 'finds the disk full' ? [expect.stringMatching(/ENOSPC|no space/)] : []);
+    const backend = openBackend({ ...options, verify: true });
+    expect(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) })).toBe(rows);
+    expect(readdirSync(dir).filter((name) => name.endsWith('.tmp'))).toEqual([]);
+    await backend.close();
+  });
+});

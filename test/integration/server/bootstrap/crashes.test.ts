@@ -1,0 +1,108 @@
+// The machine goes down at every write, sync, rename and truncation of a stop and of a start: what was acknowledged is there, and the directory starts.
+import { describe, expect, it } from 'vitest';
+import { SimMember } from '../../../unit/server/bootstrap/sim-member.ts';
+
+const snapDir = 'data/member/snap';
+const stepsMax = 600;
+
+async function living(seed: number): Promise<SimMember> {
+  const member = new SimMember(seed);
+  expect(await member.start()).toBe(true);
+  for (let i = 0; i < 4; i++) await member.put(`k${i}`, `v${i}`);
+  return member;
+}
+
+/** Starts until it serves, with all that was acknowledged, and then goes on. */
+async function expectWhole(member: SimMember, where: string): Promise<void> {
+  expect(await member.start(), where).toBe(true);
+  for (let i = 0; i < 4; i++) expect(await member.get(`k${i}`), where).toBe(`v${i}`);
+  await member.put('k4', 'v4');
+  expect(await member.stop(), where).toBe(true);
+  expect(await member.start(), where).toBe(true);
+  expect(await member.get('k4'), where).toBe('v4');
+}
+
+interface Case {
+  /** Leaves the member down, or alive before its stop. */
+  readonly prepare: (member: SimMember) => Promise<void>;
+  readonly run: (member: SimMember) => Promise<boolean>;
+}
+
+const stopped = async (member: SimMember): Promise<void> => void (await member.stop());
+
+const cases: Readonly<Record<string, Case>> = {
+  'an orderly stop': { prepare: async () => undefined, run: (m) => m.stop() },
+  'a start after one': { prepare: stopped, run: (m) => m.start() },
+  'a take-over of the file that somebody changed': {
+    async prepare(member) {
+      await member.stop();
+      // The file's head is not what this program wrote.
+      const mark = member.disk.open(`${snapDir}/db.exported`, { write: true });
+      mark.write(Buffer.from('changed'), 4000);
+      mark.close();
+      member.disk.settle();
+    },
+    run: (m) => m.start(),
+  },
+  'a take-over of a directory as etcd leaves it': {
+    async prepare(member) {
+      await member.stop();
+      member.disk.removeTree(`${snapDir}/db.store`);
+      member.disk.unlink(`${snapDir}/db.exported`);
+      member.disk.settle();
+    },
+    run: (m) => m.start(),
+  },
+  'a start beside a damaged file': {
+    async prepare(member) {
+      await member.stop();
+      const file = member.disk.open(`${snapDir}/db`, { write: true });
+      file.truncate(0);
+      file.close();
+      member.disk.settle();
+    },
+    run: (m) => m.start(),
+  },
+  'a start on directories that came with an image': {
+    async prepare(member) {
+      await member.stop();
+      member.disk.freeze('data');
+    },
+    run: (m) => m.start(),
+  },
+  'a stop on directories that came with an image': {
+    async prepare(member) {
+      member.disk.kill();
+      await member.start();
+      member.disk.freeze('data');
+    },
+    run: (m) => m.stop(),
+  },
+};
+
+describe('a crash at any step of', () => {
+  it.each(Object.entries(cases))(
+    '%s',
+    async (name, { prepare, run }) => {
+      let crashes = 0;
+      for (let k = 1; k < stepsMax; k++) {
+        const member = await living(k);
+        await prepare(member);
+        const { epoch } = member.disk;
+        member.disk.crashAt = member.disk.operations + k;
+        const done = await run(member);
+        const crashed = member.disk.epoch !== epoch;
+        if (crashed) crashes++;
+        else {
+          expect(done).toBe(true);
+          member.disk.kill();
+        }
+        await expectWhole(member, `${name}, operation ${k}`);
+        if (!crashed) break;
+      }
+      expect(crashes).toBeGreaterThan(5);
+      expect(crashes).toBeLessThan(stepsMax - 1);
+    },
+    120_000,
+  );
+});

@@ -1,0 +1,125 @@
+// What a member does when its place in the cluster is in doubt: before it has heard of the others, when its raft stands still, as the last one left.
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Lease } from '../../../../src/api/gen/methods.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { setFailpoints } from '../../../../src/base/failpoint.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { WAL } from '../../../../src/server/wal/wal.ts';
+import { TestCluster, until } from '../../../unit/server/consensus/cluster.ts';
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  setFailpoints(undefined);
+});
+
+it('one that joined and went down before it had applied anything waits for the others without work', async () => {
+  const cluster = new TestCluster(['a']);
+  const disk = cluster.disks.get('a')!;
+  for (const dir of ['a', 'a/member', 'a/member/snap']) disk.mkdir(dir, 0o700);
+  const options = { disk, dir: 'a/member/wal', log: silentLog, clock: new RealClock(), onFatal: () => {} };
+  const wal = WAL.create(options, Metadata.encode({ NodeID: 7n, ClusterID: 8n }));
+  // It has heard of a leader, and was sent nothing.
+  await new Promise<void>((resolve) => wal.save([], { term: 2, vote: 0n, commit: 0 }, true, resolve));
+  await wal.close();
+  const defer = vi.spyOn(RealClock.prototype, 'defer');
+  // It is ready when it has published itself: never.
+  void cluster.startOne('a');
+  await until('the member', () => cluster.servers.has('a'));
+  const { member } = cluster.servers.get('a')!;
+  defer.mockClear();
+  await new Promise((resolve) => setTimeout(resolve, 200));
+  // A few for each of some ten ticks.
+  expect(defer.mock.calls.length).toBeLessThan(100);
+  expect(member.isLeader).toBe(false);
+  await cluster.stop();
+});
+
+describe('two members', () => {
+  let cluster: TestCluster;
+  afterEach(() => cluster.stop());
+
+  it('leave nobody waiting when one stops', async () => {
+    cluster = new TestCluster(['a', 'b']);
+    await cluster.start();
+    await until('a leader', () => cluster.leader !== undefined);
+    const { member } = cluster.leader!;
+    // The other hears no more, so that nothing is committed.
+    for (const name of cluster.servers.keys()) cluster.cut.add(name);
+    const ended: string[] = [];
+    const note =
+      (what: string) =>
+      (error: Status | undefined): void =>
+        void ended.push(`${what}: ${error?.message}`);
+    const ask = (): void => {
+      member.propose({ put: { key: Buffer.from('k') } }, undefined, { complete: note('write') });
+      member.linearizableRead(note('read'));
+      member.removeMember(member.memberId, note('change'));
+    };
+    member.onStop(() => ended.push('told'));
+    member.onStop(() => ended.push('never'))();
+    ask();
+    expect(ended.splice(0).filter((line) => !line.startsWith('change'))).toEqual([]);
+    member.stop();
+    const stopped = errors.stopped.message;
+    expect(ended.splice(0)).toEqual(expect.arrayContaining(['told', `write: ${stopped}`, `read: ${stopped}`]));
+    ask();
+    member.onStop(() => ended.push('told'));
+    expect(ended).toEqual(expect.arrayContaining(['told', `write: ${stopped}`, `read: ${stopped}`]));
+    expect(ended).not.toContain('never');
+  });
+
+  it('have a configuration change on disk before it is answered', async () => {
+    cluster = new TestCluster(['a', 'b']);
+    // The store commits what it is asked to commit, and nothing else.
+    await cluster.start(['--backend-batch-interval=1h', '--strict-reconfig-check=false']);
+    await until('a leader', () => cluster.leader !== undefined);
+    const leader = cluster.leader!.member;
+    const [left] = cluster.followers();
+    const { member } = left!;
+    const durable = await new Promise<boolean>((resolve, reject) => {
+      member.removeMember(leader.memberId, (error) => {
+        if (error === undefined) resolve(member.backend.durableIndex === member.appliedIndex);
+        else reject(new Error(error.message));
+      });
+    });
+    expect(durable).toBe(true);
+    await until('the end of the other', () => cluster.fatal.length > 0 || leader.cluster.isRemoved(leader.memberId), 4000);
+  });
+
+  it('renew no lease while raft stands still: another leader may have ended it', async () => {
+    cluster = new TestCluster(['a', 'b']);
+    await cluster.start();
+    await until('a leader', () => cluster.leader !== undefined);
+    const { member } = cluster.leader!;
+    const { ID } = await cluster.leader!.channel().unary(Lease.leaseGrant, { TTL: 60 });
+    const answers: (Status | number | undefined)[] = [];
+    const renew = (): void => member.renewLease(ID, (error, ttl) => answers.push(error ?? ttl));
+    await until('an answer', () => {
+      if (answers.length === 0) renew();
+      return answers.length > 0;
+    });
+    expect(answers[0]).toBe(60);
+    const held: (() => void)[] = [];
+    setFailpoints({
+      hit: () => undefined,
+      pass: (name, next) => {
+        if (name === 'raftBeforeSave') held.push(() => next(undefined));
+        else next(undefined);
+      },
+    });
+    await until('both to be held', () => held.length === 2);
+    // Longer than three heartbeats of 20 ms.
+    const since = Date.now();
+    await until('three heartbeats', () => Date.now() > since + 100);
+    answers.length = 0;
+    renew();
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    expect(answers).toEqual([]);
+    setFailpoints(undefined);
+    for (const go of held) go();
+    await until('the renewal', () => answers.length > 0);
+    expect(answers).toEqual([60]);
+  });
+});

@@ -1,0 +1,202 @@
+// A member inside this process: no sockets unless asked for, nothing left behind.
+import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Auth, Cluster, Lock } from '../../../src/api/gen/methods.ts';
+import { Client, connect } from '../../../src/client/index.ts';
+import { RealDisk } from '../../../src/host/real-disk.ts';
+import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
+import { freePorts } from '../../support/free-ports.mjs';
+import { until } from '../../unit/server/consensus/cluster.ts';
+
+const value = async (m: EmbeddedMember): Promise<string | undefined> => {
+  const kv = (await m.client.get('k')).kvs[0];
+  return kv === undefined ? undefined : Buffer.from(kv.value).toString();
+};
+
+describe('startMember', () => {
+  const open: EmbeddedMember[] = [];
+  const start = async (...args: Parameters<typeof startMember>): Promise<EmbeddedMember> => {
+    const member = await startMember(...args);
+    open.push(member);
+    return member;
+  };
+  afterEach(async () => {
+    for (const m of open.splice(0)) await m.close();
+  });
+
+  it('serves in memory, without ports, and several at once', async () => {
+    const [a, b] = [await start(), await start()];
+    await a.client.put('k', 'a');
+    await b.client.put('k', 'b');
+    expect(await value(a)).toBe('a');
+    expect(await value(b)).toBe('b');
+    expect(a.endpoints).toEqual([]);
+    expect(a.metrics()).toContain('etcd_server_has_leader 1');
+  });
+
+  it('listens on a free port when asked', async () => {
+    const member = await start({ listen: true });
+    const client = connect({ endpoints: member.endpoints });
+    await client.put('k', 'v');
+    expect(await value(member)).toBe('v');
+    await client.close();
+  });
+
+  it('listens where it is told to, under the name it is given', async () => {
+    const [port] = await freePorts(1);
+    const url = `http://127.0.0.1:${port}`;
+    const member = await start({ listen: url, name: 'mine' });
+    expect(member.endpoints).toEqual([url]);
+    const { members } = await member.client.call(Cluster.memberList, {});
+    expect(members).toMatchObject([{ name: 'mine', clientURLs: [url], ID: member.memberId }]);
+    await member.close();
+    // As Node's own servers take it.
+    expect((await start({ listen: Number(port) })).endpoints).toEqual([url]);
+    for (const wrong of [65_536, -1, 1.5, null, {}])
+      await expect(startMember({ listen: wrong as never })).rejects.toThrow(/^listen must be/);
+    const silent = await start({ listen: false });
+    expect(silent.endpoints).toEqual([]);
+    expect((await silent.client.call(Cluster.memberList, {})).members).toMatchObject([{ name: 'embedded' }]);
+  });
+
+  it('keeps certificates of its own in a directory alone', async () => {
+    for (const flag of ['auto-tls', 'peer-auto-tls']) await expect(startMember({ flags: { [flag]: true } })).rejects.toThrow('give one');
+  });
+
+  it('writes its log where it is told to, from the level on that is wanted', async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
+    try {
+      const levels: string[][] = [];
+      for (const level of [undefined, 'warn'] as const) {
+        const output = join(dir, String(level));
+        await (await startMember({ log: { level, output } })).close();
+        const lines = readFileSync(output, 'utf8').trim().split('\n');
+        levels.push([...new Set(lines.map((line) => (JSON.parse(line) as { level: string }).level))].sort());
+      }
+      expect(levels).toEqual([['info', 'warn'], ['warn']]);
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
+  });
+
+  it('logs users in for as long as --auth-token-ttl says', async () => {
+    const member = await start({ flags: { 'bcrypt-cost': 4 } });
+    const { client } = member;
+    await client.call(Auth.userAdd, { name: 'root', password: 'p' });
+    await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(Auth.authEnable, {});
+    const { token } = await client.call(Auth.authenticate, { name: 'root', password: 'p' });
+    await new Promise((resolve) => setTimeout(resolve, 5));
+    const known = new Client({ endpoints: ['in-process'], connect: () => member.channel(), token });
+    await known.put('k', 'v');
+    known.close();
+  });
+
+  it('gives a lock also to those who waited for longer than their token was valid', async () => {
+    const member = await start({ flags: { 'bcrypt-cost': 4 } });
+    const { client } = member;
+    await client.call(Auth.userAdd, { name: 'root', password: 'old' });
+    await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(Auth.authEnable, {});
+    const login = async (password: string): Promise<Client> => {
+      const { token } = await client.call(Auth.authenticate, { name: 'root', password });
+      return new Client({ endpoints: ['in-process'], connect: () => member.channel(), token });
+    };
+    const former = await login('old');
+    const name = Buffer.from('l');
+    const { key } = await former.call(Lock.lock, { name });
+    const second = former.call(Lock.lock, { name });
+    await until('the second in the line', () => member.metrics().includes('etcd_debugging_mvcc_watcher_total 1'));
+    // This ends the tokens of the old password.
+    await former.call(Auth.userChangePassword, { name: 'root', password: 'new' });
+    await expect(former.get('k')).rejects.toThrow('invalid auth token');
+    const now = await login('new');
+    await now.call(Lock.unlock, { key });
+    const { kvs } = await now.get('l/', { prefix: true });
+    expect(kvs.map((kv) => kv.key)).toEqual([(await second).key]);
+    for (const c of [former, now]) c.close();
+  });
+
+  it('keeps its data on disk, with the rights of a data directory', async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
+    try {
+      const first = await startMember({ dataDir: join(dir, 'd') });
+      await first.client.put('k', 'kept');
+      await expect(startMember({ dataDir: join(dir, 'd') })).rejects.toThrow('in use');
+      await first.close();
+      expect(statSync(join(dir, 'd/member')).mode & 0o777).toBe(0o700);
+      const second = await start({ dataDir: join(dir, 'd') });
+      expect(second.memberId).toBe(first.memberId);
+      expect(await value(second)).toBe('kept');
+    } finally {
+      for (const m of open.splice(0)) await m.close();
+      rmSync(dir, { recursive: true, force: true });
+    }
+  });
+
+  it('says who has a directory that is opened twice', async () => {
+    const dataDir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
+    try {
+      const first = await start({ dataDir });
+      await expect(start({ dataDir: `${dataDir}/.` })).rejects.toThrow('in use by a member of this process: close() it first');
+      await first.close();
+      // Somebody else may have it now.
+      const other = new RealDisk().lock(`${dataDir}/member/lock`);
+      await expect(start({ dataDir })).rejects.toThrow('in use by another process');
+      other?.release();
+      await start({ dataDir });
+    } finally {
+      for (const m of open.splice(0)) await m.close();
+      rmSync(dataDir, { recursive: true });
+    }
+  });
+
+  it('takes the flags of the program, and refuses bad ones', async () => {
+    const member = await start({ flags: { 'max-txn-ops': 1, 'max-request-bytes': 1000 } });
+    await expect(member.client.put('k', 'x'.repeat(2000))).rejects.toThrow('etcdserver: request is too large');
+    await expect(startMember({ flags: { 'election-timeout': 1 } })).rejects.toThrow('at least as 5 times');
+    await expect(startMember({ flags: { nope: 1 } })).rejects.toThrow('flag provided but not defined: -nope');
+  });
+
+  it('holds the process open until it is closed, or could not start', async () => {
+    const [begun, ended] = [vi.spyOn(globalThis, 'setInterval'), vi.spyOn(globalThis, 'clearInterval')];
+    /** Of those that hold a process open: the seconds between two wake-ups, and whether it is over. */
+    const timers = (): unknown[] =>
+      begun.mock.results.flatMap(({ value }, i) => {
+        const timer = value as NodeJS.Timeout;
+        const seconds = Number(begun.mock.calls[i]?.[1]) / 1000;
+        return timer.hasRef() ? [[seconds > 3600, ended.mock.calls.some(([one]) => one === timer)]] : [];
+      });
+    try {
+      await expect(startMember({ flags: { 'initial-cluster': 'other=http://127.0.0.1:1' } })).rejects.toThrow(`couldn't find local name`);
+      expect(timers()).toEqual([[true, true]]);
+      const member = await startMember();
+      expect(timers()[1]).toEqual([true, false]);
+      // A second close is the first.
+      await Promise.all([member.close(), member.close()]);
+      expect(timers()[1]).toEqual([true, true]);
+    } finally {
+      vi.restoreAllMocks();
+    }
+  });
+
+  it('leaves no handle behind, and ends what is open with "server stopped"', async () => {
+    const kinds = (): string[] =>
+      process
+        .getActiveResourcesInfo()
+        .filter((k) => k !== 'CloseReq' && k !== 'Timeout')
+        .sort();
+    const before = kinds();
+    const member = await startMember({ listen: true });
+    await member.client.put('k', 'v');
+    const watch = member.client.watch('k');
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    await member.close();
+    await expect(member.client.put('k', 'v')).rejects.toThrow();
+    void watch;
+    // Sockets say a little later that they are gone.
+    await until(`only ${before.join()}`, () => kinds().join() === before.join());
+  });
+});

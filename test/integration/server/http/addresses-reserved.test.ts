@@ -1,0 +1,46 @@
+// Ports of this machine that are taken before anything is served on them.
+import { expect, it } from 'vitest';
+import { addressText, ReservedPort } from '../../../../src/server/http/addresses.ts';
+import { scratch } from '../../../support/member.ts';
+import { dial, settled, until } from '../../wire/peers.ts';
+
+it('a port is nobody else’s from then on, and who comes early is served late', async () => {
+  const port = await ReservedPort.reserve('http://127.0.0.1:0');
+  expect([port.url, port.boundUrl, port.plainToo]).toEqual(['http://127.0.0.1:0', `http://127.0.0.1:${port.number}`, false]);
+  expect(port.number).toBeGreaterThan(0);
+  expect(port.address).toBe(addressText(port.boundUrl));
+  await expect(ReservedPort.reserve(port.boundUrl)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+  const early = dial(port.number);
+  await settled();
+  expect(early.over).toBe(false);
+  port.serve((socket) => void socket.end('welcome'));
+  const late = dial(port.number);
+  await until(() => early.over && late.over);
+  expect([early.said, late.said]).toEqual(['welcome', 'welcome']);
+  port.close();
+  expect([port.address, port.number]).toEqual(['', 0]);
+  for (const { socket } of [early, late]) socket.destroy();
+});
+
+it('who waits for a port that is given up is cut', async () => {
+  const port = await ReservedPort.reserve('http://127.0.0.1:0');
+  const client = dial(port.number);
+  let connected = false;
+  client.socket.once('connect', () => (connected = true));
+  await until(() => connected);
+  await settled();
+  port.close();
+  await until(() => client.over);
+  expect(client.said).toBe('');
+  client.socket.destroy();
+});
+
+it('a socket of this machine keeps its URL, and takes the place of one that was left behind', async () => {
+  const folder = scratch();
+  const url = `unix://${folder.dir}/a.sock`;
+  const first = await ReservedPort.reserve(url);
+  const second = await ReservedPort.reserve(url);
+  expect([second.boundUrl, second.number, second.address]).toEqual([url, 0, `${folder.dir}/a.sock`]);
+  for (const port of [first, second]) port.close();
+  folder.remove();
+});

@@ -1,0 +1,30 @@
+// Which addresses a listen URL stands for. Nothing is bound here: an address for all interfaces would be open to the network.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { addressOf } from '../../../../src/server/http/addresses.ts';
+import { scratch } from '../../../support/member.ts';
+
+it.each([
+  // No host: Node listens on both families, as Go does for either family's address of all interfaces.
+  ['http://0.0.0.0:2379', { host: '', port: 2379 }],
+  ['https://[::]:2379', { host: '', port: 2379 }],
+  ['http://localhost:2379', { host: '127.0.0.1', port: 2379 }],
+  ['http://[::1]:2379', { host: '::1', port: 2379 }],
+  ['http://10.0.0.1:0', { host: '10.0.0.1', port: 0 }],
+  ['unix:///tmp/a.sock', { path: '/tmp/a.sock' }],
+])('%s', (url, address) => {
+  expect(addressOf(url)).toEqual(address);
+});
+
+it.each([
+  ['::1 localhost ip6-localhost', '::1'],
+  ['::1 localhost\n127.0.0.1 localhost m1', '127.0.0.1'],
+  ['10.0.0.1 m1', '127.0.0.1'],
+])('localhost where the hosts file has %j', (lines, host) => {
+  const place = scratch();
+  const file = join(place.dir, 'hosts');
+  writeFileSync(file, `${lines}\n`);
+  expect(addressOf('http://localhost:2379', file)).toEqual({ host, port: 2379 });
+  place.remove();
+});

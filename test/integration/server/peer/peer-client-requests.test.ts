@@ -1,0 +1,225 @@
+// Requests to a peer without TLS: which URL is used, when it is another's turn, and that nothing stays open.
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { type AddressInfo, createServer as createNetServer, type LookupFunction, type Server as NetServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { type Answer, type AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { scratch, until } from '../../../support/member.ts';
+
+const place = scratch();
+let server: Server;
+let unix: NetServer;
+let port: number;
+let sockets: Set<Socket>;
+let asked: { readonly request: IncomingMessage; body: string }[];
+let answer: (request: IncomingMessage, response: ServerResponse, body: string) => void;
+let client: PeerClient;
+/** Answers of all kinds that questions of this test got. */
+let answered: number;
+const socketPath = join(place.dir, 'peer');
+
+beforeAll(async () => {
+  sockets = new Set();
+  const handle = (request: IncomingMessage, response: ServerResponse): void => {
+    let body = '';
+    request.on('data', (part) => (body += String(part)));
+    request.on('end', () => {
+      asked.push({ request, body });
+      answer(request, response, body);
+    });
+  };
+  server = createServer(handle);
+  server.on('connection', (socket: Socket) => {
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket));
+  });
+  unix = createServer(handle);
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  await new Promise<void>((resolve) => unix.listen(socketPath, resolve));
+  port = (server.address() as AddressInfo).port;
+});
+beforeEach(async () => {
+  await until('the connections of the last test to end', () => sockets.size === 0);
+  [asked, answered] = [[], 0];
+  answer = (_request, response) => void response.end('here');
+  client = clientOf([`http://127.0.0.1:${port}`]);
+});
+afterEach(() => client.close());
+afterAll(() => {
+  server.closeAllConnections();
+  server.close();
+  unix.close();
+});
+
+const clientOf = (urls: readonly string[], lookup: LookupFunction = () => undefined, dialMs = 60_000): PeerClient =>
+  new PeerClient({ urls, dialMs, lookup });
+const get: AskOptions = { method: 'GET', path: '/version', timeoutMs: 60_000, bytesMax: 1000 };
+const ask = (options: Partial<AskOptions> = {}): Promise<{ error: string | undefined; answer: Answer | undefined }> =>
+  new Promise((resolve) =>
+    client.ask({ ...get, ...options }, (error, got) => {
+      answered++;
+      resolve({ error: error?.message, answer: got });
+    }),
+  );
+
+it('a question has its headers and the length of its body', async () => {
+  answer = (_request, response) => void response.writeHead(404, { 'X-Y': 'z' }).end('no');
+  const got = await ask({ method: 'POST', path: '/leases', headers: { 'Content-Type': 'x/y' }, body: 'grüße' });
+  expect(got).toMatchObject({ error: undefined, answer: { status: 404, headers: { 'x-y': 'z' }, body: Buffer.from('no') } });
+  expect(asked[0]?.body).toBe('grüße');
+  expect(asked[0]?.request).toMatchObject({
+    method: 'POST',
+    url: '/leases',
+    headers: { 'content-type': 'x/y', 'content-length': '7' },
+  });
+});
+
+it('a host is looked up, and a socket’s path is not', async () => {
+  const names: string[] = [];
+  const lookup = ((name, _options, done) => {
+    names.push(name);
+    (done as unknown as (error: null, all: object[]) => void)(null, [{ address: '127.0.0.1', family: 4 }]);
+  }) as LookupFunction;
+  client = clientOf([`http://member.test:${port}`, `unix://${socketPath}`], lookup);
+  expect(String((await ask()).answer?.body)).toBe('here');
+  client.failed(client.url);
+  expect(String((await ask()).answer?.body)).toBe('here');
+  expect([names, asked.length]).toEqual([['member.test'], 2]);
+});
+
+describe('the URL in use', () => {
+  const urls = ['http://a:1', 'http://b:1', 'http://c:1'];
+
+  it('changes when it fails, once for all that saw it fail', () => {
+    client = clientOf(urls);
+    const seen = [client.url];
+    for (const failed of ['http://a:1', 'http://a:1', 'http://b:1', 'http://c:1']) {
+      client.failed(failed);
+      seen.push(client.url);
+    }
+    expect(seen.map((u) => u[7])).toEqual(['a', 'b', 'b', 'c', 'a']);
+    client.failed('http://a:1');
+    client.setUrls(['http://d:1', 'http://e:1']);
+    expect([client.url, client.urls.length]).toEqual(['http://d:1', 2]);
+    client.setUrls([]);
+    client.failed('');
+    expect(client.url).toBe('');
+  });
+
+  it('is another one after a question that had no answer, and the same after one that had', async () => {
+    client.setUrls([`http://127.0.0.1:${port}`, 'http://b:1']);
+    answer = (_request, response) => void response.writeHead(500).end();
+    await ask();
+    expect(client.url).toContain('127.0.0.1');
+    answer = (request) => void request.socket.destroy();
+    expect((await ask()).error).toBe('socket hang up');
+    expect(client.url).toBe('http://b:1');
+  });
+});
+
+it('a question is asked again when its idle connection was closed meanwhile', async () => {
+  await ask();
+  let cut = false;
+  answer = (request, response) => {
+    if (cut) response.end('again');
+    else {
+      cut = true;
+      request.socket.resetAndDestroy();
+    }
+  };
+  expect(String((await ask()).answer?.body)).toBe('again');
+  expect(asked).toHaveLength(3);
+  // The peer may have carried out a POST, for example a write that is forwarded to the leader.
+  cut = false;
+  expect((await ask({ method: 'POST', path: '/raft', body: 'put' })).error).toContain('ECONNRESET');
+  expect(asked).toHaveLength(4);
+  // A new connection that is cut has not been idle.
+  client.close();
+  client = clientOf([`http://127.0.0.1:${port}`]);
+  cut = false;
+  expect((await ask()).error).toContain('ECONNRESET');
+});
+
+it.each<[string, () => void, Partial<AskOptions>, RegExp]>([
+  ['does not come', () => (answer = () => undefined), { timeoutMs: 20 }, /^GET http:\/\/127\.0\.0\.1:\d+\/version: timed out$/],
+  [
+    'breaks off',
+    () =>
+      (answer = (request, response) => (
+        response.writeHead(200, { 'Content-Length': 9 }).write('x', () => request.socket.destroy()),
+        undefined
+      )),
+    {},
+    /^(unexpected EOF|aborted)$/,
+  ],
+  ['is too large', () => undefined, { bytesMax: 3 }, /: the answer is too large$/],
+])('an answer that %s is an error, and its connection ends', async (_, prepare, options, error) => {
+  prepare();
+  const got = await ask(options);
+  expect([got.error, got.answer]).toEqual([expect.stringMatching(error), undefined]);
+  await until('the connection to end', () => sockets.size === 0);
+  expect(answered).toBe(1);
+});
+
+it('an answer without a limit of time may take long; a cancelled one says nothing', async () => {
+  let reply: (() => void) | undefined;
+  answer = (_request, response) => (reply = () => response.end('late'));
+  const got = ask({ timeoutMs: undefined });
+  await until('the question', () => reply !== undefined);
+  reply?.();
+  expect(String((await got).answer?.body)).toBe('late');
+  const told: unknown[] = [];
+  const question = client.ask(get, (...args) => told.push(args));
+  await until('the second question', () => asked.length === 2);
+  question.cancel();
+  await until('the connection to end', () => sockets.size === 0);
+  expect(told).toEqual([]);
+});
+
+it('a URL that is none fails as a question does', async () => {
+  client.setUrls(['http://a b', 'http://b:1']);
+  expect((await ask()).error).toBe('Invalid URL');
+  expect(client.url).toBe('http://b:1');
+});
+
+it('a connection that was there in time is used, though this process stood still meanwhile', async () => {
+  client = clientOf([`http://127.0.0.1:${port}`], () => undefined, 50);
+  const got = ask();
+  // The system connects in the meantime.
+  process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500));
+  expect(await got).toMatchObject({ error: undefined, answer: { status: 200 } });
+});
+
+it('a host that is not found in the time of a dial is given up', async () => {
+  client = clientOf(['http://nowhere.test:1'], () => undefined, 20);
+  expect((await ask()).error).toBe('dial http://nowhere.test:1: i/o timeout');
+});
+
+it('a server that speaks no TLS is told of in the words of Go', async () => {
+  const tls = { dialOptions: () => ({}), verifyServer: () => undefined };
+  client = new PeerClient({ urls: [`https://127.0.0.1:${port}`], dialMs: 60_000, lookup: () => undefined, tls });
+  expect((await ask()).error).toBe('tls: first record does not look like a TLS handshake');
+});
+
+it('a close ends what is being dialled', async () => {
+  const silent = createNetServer((socket) => sockets.add(socket.on('close', () => sockets.delete(socket)).resume()));
+  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
+  const tls = { dialOptions: () => ({}), verifyServer: () => undefined };
+  const url = `https://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  client = new PeerClient({ urls: [url], dialMs: 60_000, lookup: () => undefined, tls });
+  const got = ask();
+  await until('the connection', () => sockets.size === 1);
+  client.close();
+  expect((await got).error).toBeDefined();
+  await until('it to end', () => sockets.size === 0);
+  client = new PeerClient({ urls: [url], dialMs: 60_000, handshakeMs: 20, lookup: () => undefined, tls });
+  expect((await ask()).error).toBe('dial 127.0.0.1: TLS handshake timeout');
+  silent.close();
+});
+
+it('a close ends idle connections', async () => {
+  await ask();
+  expect(sockets.size).toBe(1);
+  client.close();
+  await until('the connection to end', () => sockets.size === 0);
+});

@@ -1,0 +1,85 @@
+// Requests to a peer by TLS: its server is looked at first, and nothing is sent to one that is refused.
+import { readFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:https';
+import { type AddressInfo, createServer as createNetServer } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { type Answer, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { Authority } from '../../../support/certificates.ts';
+import { scratch, until } from '../../../support/member.ts';
+
+const place = scratch();
+let server: Server;
+/** What was asked of the server, by how many connections. */
+let paths: string[];
+let connections: number;
+let ended: number;
+
+beforeAll(async () => {
+  const { cert, key } = new Authority(join(place.dir, 'ca')).issue('peer', { san: 'IP:127.0.0.1' });
+  server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (request, response) => {
+    paths.push(request.url ?? '');
+    response.end('here');
+  });
+  server.on('secureConnection', (socket) => {
+    connections++;
+    socket.on('close', () => ended++);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+});
+afterAll(() => {
+  server.closeAllConnections();
+  server.close();
+});
+beforeEach(() => {
+  [paths, connections, ended] = [[], 0, 0];
+});
+
+const clientThat = (refuses: string | undefined, { port = (server.address() as AddressInfo).port, dialMs = 5000 } = {}): PeerClient =>
+  new PeerClient({
+    urls: [`https://127.0.0.1:${port}`],
+    dialMs,
+    lookup: () => undefined,
+    tls: { dialOptions: () => ({}), verifyServer: () => refuses },
+  });
+const ask = (client: PeerClient, bytesMax = 1000): Promise<{ error: string | undefined; answer: Answer | undefined }> =>
+  new Promise((resolve) =>
+    client.ask({ method: 'GET', path: '/version', timeoutMs: 10_000, bytesMax }, (error, answer) =>
+      resolve({ error: error?.message, answer }),
+    ),
+  );
+
+it('a server that is believed answers, and its connection serves the next question', async () => {
+  const client = clientThat(undefined);
+  for (let i = 0; i < 2; i++) expect(String((await ask(client)).answer?.body)).toBe('here');
+  expect([paths, connections]).toEqual([['/version', '/version'], 1]);
+  // An answer may be as long as is allowed.
+  expect((await ask(client, 4)).error).toBeUndefined();
+  expect((await ask(client, 3)).error).toContain('the answer is too large');
+  expect((await ask(client)).error).toBeUndefined();
+  client.close();
+  await until('all connections to end', () => ended === connections);
+});
+
+it('a handshake may take longer than a connect', async () => {
+  const dialMs = 500;
+  const slow = createNetServer({ pauseOnConnect: true }, (socket) => setTimeout(() => server.emit('connection', socket), 3 * dialMs));
+  await new Promise<void>((resolve) => slow.listen(0, '127.0.0.1', resolve));
+  const client = clientThat(undefined, { port: (slow.address() as AddressInfo).port, dialMs });
+  try {
+    expect(await ask(client)).toMatchObject({ error: undefined, answer: { status: 200 } });
+  } finally {
+    client.close();
+    slow.close();
+  }
+});
+
+it('one that is refused gets no byte of a request, and is told why', async () => {
+  const alerts: (string | undefined)[] = [];
+  server.on('clientError', (error: NodeJS.ErrnoException) => alerts.push(error.code));
+  const client = clientThat('x509: of somebody else');
+  expect(await ask(client)).toEqual({ error: 'x509: of somebody else', answer: undefined });
+  expect(paths).toEqual([]);
+  await until('the alert', () => alerts.some((code) => code?.includes('ALERT')));
+  client.close();
+});

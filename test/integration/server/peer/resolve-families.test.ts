@@ -1,0 +1,47 @@
+// How long the second family of addresses is waited for: a moment when there are some of the first, else until its answer is there.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { peerLookup } from '../../../../src/server/peer/resolve.ts';
+import { DnsServer } from '../../../support/dns.ts';
+import { scratch } from '../../../support/member.ts';
+
+let place: ReturnType<typeof scratch>;
+let dns: DnsServer;
+let lookup: ReturnType<typeof peerLookup>;
+
+beforeEach(async () => {
+  place = scratch();
+  dns = await DnsServer.start();
+  const files = { hosts: join(place.dir, 'hosts'), resolv: join(place.dir, 'resolv.conf') };
+  writeFileSync(files.hosts, '');
+  writeFileSync(files.resolv, `nameserver ${dns.address}\n`);
+  lookup = peerLookup(() => 0, files);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+});
+afterEach(() => {
+  vi.useRealTimers();
+  dns.close();
+  place.remove();
+});
+
+const find = (name: string): Promise<string> =>
+  new Promise((resolve) => {
+    lookup(name, { all: true }, (error, all) =>
+      resolve(error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message),
+    );
+  });
+
+it('an address that has no other beside it may come late', async () => {
+  dns.addresses.set('six', ['fd00::5']);
+  dns.addresses.set('both', ['127.0.0.5', 'fd00::6']);
+  dns.silentOnIpv6 = true;
+  const found = find('six.');
+  while (dns.late.length === 0) await new Promise((resolve) => setImmediate(resolve));
+  dns.silentOnIpv6 = false;
+  // These answers come behind the one that says that there is none of the first family.
+  expect(await find('both.')).toBe('127.0.0.5 fd00::6');
+  vi.advanceTimersByTime(1000);
+  for (const send of dns.late.splice(0)) send();
+  expect(await found).toBe('fd00::5');
+});

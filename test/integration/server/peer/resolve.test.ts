@@ -1,0 +1,171 @@
+// Names as the machine resolves them: the search list of resolv.conf, /etc/hosts, several addresses and families.
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { candidates, parseResolvConf, peerLookup } from '../../../../src/server/peer/resolve.ts';
+import { DnsServer } from '../../../support/dns.ts';
+import { scratch, until } from '../../../support/member.ts';
+
+const place = scratch();
+const files = { hosts: join(place.dir, 'hosts'), resolv: join(place.dir, 'resolv.conf') };
+let dns: DnsServer;
+beforeAll(async () => {
+  dns = await DnsServer.start();
+});
+beforeEach(() => {
+  dns.addresses.clear();
+  dns.asked.length = 0;
+  dns.late.length = 0;
+  dns.silentOnIpv6 = false;
+  dns.silentFor = 0;
+  writeFileSync(files.hosts, '127.0.0.1 localhost\n127.0.0.9 one two.test two # 127.0.0.8 three\n::9 two\n');
+  writeFileSync(files.resolv, `search default.svc.cluster.local svc.cluster.local\nnameserver ${dns.address}\noptions ndots:5\n`);
+});
+afterAll(() => dns.close());
+
+const find = (lookup: ReturnType<typeof peerLookup>, name: string): Promise<string> =>
+  new Promise((resolve) => {
+    lookup(name, { all: true }, (error, all) => {
+      resolve(error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message);
+    });
+  });
+
+describe('names to ask for', () => {
+  const pod = { search: ['a.local', 'local'], ndots: 2 };
+  it.each([
+    ['etcd-0', 'etcd-0.a.local. etcd-0.local. etcd-0.'],
+    ['etcd-0.etcd', 'etcd-0.etcd.a.local. etcd-0.etcd.local. etcd-0.etcd.'],
+    ['x.y.z', 'x.y.z. x.y.z.a.local. x.y.z.local.'],
+    ['x.', 'x.'],
+  ])('%s', (name, all) => expect(candidates(name, pod).join(' ')).toBe(all));
+
+  it.each([
+    ['search a b.\nsearch . c.d.\n', 'm', 'c.d', 1],
+    ['domain x.y\noptions ndots:99 rotate\n', 'm', 'x.y', 15],
+    ['domain x.y z\n', 'm', 'x.y', 1],
+    ['# search a\n', 'm.example.org', 'example.org', 1],
+    ['options ndots:0', 'm', '', 0],
+  ])('resolv.conf %j', (text, host, search, ndots) => {
+    const conf = parseResolvConf(text, host);
+    expect([conf.search.join(' '), conf.ndots]).toEqual([search, ndots]);
+  });
+});
+
+describe('a look-up', () => {
+  it('completes short names as a pod does', async () => {
+    dns.addresses.set('etcd-0.etcd.svc.cluster.local', ['127.0.0.5']);
+    expect(
+      await find(
+        peerLookup(() => 0, files),
+        'etcd-0.etcd',
+      ),
+    ).toBe('127.0.0.5');
+    expect([...new Set(dns.asked)]).toEqual(['etcd-0.etcd.default.svc.cluster.local', 'etcd-0.etcd.svc.cluster.local']);
+  });
+
+  it('gives every address of both families, and waits for no answer that never comes', async () => {
+    dns.addresses.set('far', ['fd00::5', '127.0.0.5', '127.0.0.6']);
+    expect(
+      await find(
+        peerLookup(() => 0, files),
+        'far',
+      ),
+    ).toBe('127.0.0.5 127.0.0.6 fd00::5');
+    dns.silentOnIpv6 = true;
+    expect(
+      await find(
+        peerLookup(() => 0, files),
+        'far.',
+      ),
+    ).toBe('127.0.0.5 127.0.0.6');
+  });
+
+  it('outlives a name server that is slow: the answers to the first two questions come too late', async () => {
+    dns.addresses.set('slow', ['127.0.0.5']);
+    // One question for each family.
+    dns.silentFor = 4;
+    const answer = await find(
+      peerLookup(() => 0, files),
+      'slow.',
+    );
+    expect(answer).toBe('127.0.0.5');
+  });
+
+  it('is answered once, also when the other family comes late', async () => {
+    dns.addresses.set('slow', ['127.0.0.5', 'fd00::5']);
+    dns.silentOnIpv6 = true;
+    const lookup = peerLookup(() => 0, files);
+    const answers: unknown[] = [];
+    lookup('slow.', {}, (_, address) => answers.push(address));
+    await until('the first answer', () => answers.length > 0);
+    for (const send of dns.late.splice(0)) send();
+    dns.silentOnIpv6 = false;
+    dns.addresses.set('next', ['127.0.0.6']);
+    expect(await find(lookup, 'next.')).toBe('127.0.0.6');
+    expect(answers).toEqual(['127.0.0.5']);
+  });
+
+  it('looks at the hosts file first, at every name of a line', async () => {
+    const lookup = peerLookup(() => 0, files);
+    expect(await find(lookup, 'TWO')).toBe('127.0.0.9 ::9');
+    expect(await find(lookup, 'one.')).toBe('127.0.0.9');
+    expect(await find(lookup, 'three')).toBe('lookup three: no such host');
+  });
+
+  it('gives one address, or those of one family, to who wants no more', async () => {
+    const lookup = peerLookup(() => 0, files);
+    const one = (options: object): Promise<unknown[]> => new Promise((resolve) => lookup('two', options, (...args) => resolve(args)));
+    expect(await one({})).toEqual([null, '127.0.0.9', 4]);
+    expect(await one({ family: 4 })).toEqual([null, '127.0.0.9', 4]);
+    expect(await one({ family: 6 })).toEqual([null, '::9', 6]);
+    expect(await one({ family: 6, all: true })).toEqual([null, [{ address: '::9', family: 6 }]]);
+    expect(await new Promise((resolve) => lookup('one', { family: 6 }, (error) => resolve(error?.code)))).toBe('ENOTFOUND');
+  });
+
+  it('of a name without addresses is one that nobody has; a name server that is away is another matter', async () => {
+    dns.addresses.set('bare', []);
+    const lookup = peerLookup(() => 0, files);
+    expect(await find(lookup, 'bare.')).toBe('lookup bare.: no such host');
+    writeFileSync(files.resolv, 'nameserver 127.0.0.1:1\n');
+    expect(await find(lookup, 'bare.')).toBe('lookup bare.: no name server answers');
+    // Without servers in the file the system's own are asked: names of the hosts file need none.
+    rmSync(files.resolv);
+    expect(await find(lookup, 'two')).toBe('127.0.0.9 ::9');
+  });
+
+  it('keeps an answer for five seconds, a failure not at all, and 256 names', async () => {
+    let now = 0;
+    const lookup = peerLookup(() => now, files);
+    const names = Array.from({ length: 257 }, (_, i) => `n${i}`);
+    const put = (address: string): void => writeFileSync(files.hosts, `${address} ${names.join(' ')}\n`);
+    expect(await find(lookup, 'n0')).toContain('no such host');
+    put('127.0.0.1');
+    expect(await find(lookup, 'n0')).toBe('127.0.0.1');
+    put('127.0.0.2');
+    now = 4999;
+    expect(await find(lookup, 'n0')).toBe('127.0.0.1');
+    now = 5000;
+    expect(await find(lookup, 'n0')).toBe('127.0.0.2');
+    for (const name of names.slice(1, 256)) await find(lookup, name);
+    put('127.0.0.3');
+    expect(await find(lookup, 'n0')).toBe('127.0.0.2');
+    await find(lookup, 'n256');
+    expect(await find(lookup, 'n0')).toBe('127.0.0.3');
+  });
+
+  it('asks once for many, keeps the answer a while, and follows a changed resolv.conf', async () => {
+    let now = 0;
+    // An earlier test's question may still be repeated.
+    const asked = (): number => dns.asked.filter((name) => name.startsWith('m.')).length;
+    const lookup = peerLookup(() => now, files);
+    dns.addresses.set('m.default.svc.cluster.local', ['127.0.0.7']);
+    expect(await Promise.all(['m', 'm', 'm'].map((name) => find(lookup, name)))).toEqual(['127.0.0.7', '127.0.0.7', '127.0.0.7']);
+    expect(asked()).toBe(2);
+    await find(lookup, 'm');
+    expect(dns.asked.length).toBe(2);
+    now = 10_000;
+    writeFileSync(files.resolv, `search elsewhere\nnameserver ${dns.address}\n`);
+    dns.addresses.set('m.elsewhere', ['127.0.0.8']);
+    expect(await find(lookup, 'm')).toBe('127.0.0.8');
+  });
+});

@@ -1,0 +1,205 @@
+// The gateway's choice of members, and what goes through it.
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { type Random, SeededRandom } from '../../../../src/base/random.ts';
+import { silentLog, type Log } from '../../../../src/base/log.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { TcpGateway, type GatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';
+import { CountedClock } from '../../../support/counted.ts';
+import { freePorts, until } from '../../../support/member.ts';
+import { connectedTo, hasTcpTable, probedConnections } from '../../../support/tcp-table.ts';
+
+const ends: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+/** A server that says its name, then echoes until the client's end, then says goodbye. */
+async function member(
+  name: string,
+  port = 0,
+): Promise<{ port: number; server: Server; accepted: () => number; open: ReadonlySet<Socket> }> {
+  let accepted = 0;
+  const sockets = new Set<Socket>();
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    accepted++;
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket));
+    socket.on('error', () => undefined);
+    socket.write(name);
+    socket.on('data', (d) => socket.write(d));
+    socket.on('end', () => socket.end('bye'));
+  });
+  await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
+  ends.push(() => {
+    for (const s of sockets) s.destroy();
+    server.close();
+  });
+  return { port: (server.address() as { port: number }).port, server, accepted: () => accepted, open: sockets };
+}
+
+async function gatewayTo(
+  targets: readonly Partial<GatewayTarget>[],
+  retryMs = 50,
+  log: Log = silentLog,
+  more: Partial<ConstructorParameters<typeof TcpGateway>[0]> = {},
+): Promise<TcpGateway> {
+  const gateway = new TcpGateway({
+    targets: targets.map((t) => ({ host: '127.0.0.1', port: 0, priority: 0, weight: 0, ...t })),
+    retryMs,
+    clock: new RealClock(),
+    random: new SeededRandom(7),
+    log,
+    ...more,
+  });
+  await gateway.listen('127.0.0.1', 0);
+  ends.push(() => gateway.close());
+  return gateway;
+}
+
+/** Everything that comes back for what is sent, until the other side ends. Empty when the connection is refused or cut. */
+function talk(port: number, text: string): Promise<string> {
+  return new Promise((resolve) => {
+    let got = '';
+    const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => socket.end(text));
+    socket.setEncoding('latin1').on('data', (d: string) => (got += d));
+    socket.on('end', () => resolve(got));
+    socket.on('close', () => resolve(got));
+    socket.on('error', () => resolve(got));
+  });
+}
+
+describe('tcp gateway', () => {
+  it('brings bytes both ways, half-closed connections too', async () => {
+    const a = await member('a');
+    const gateway = await gatewayTo([{ port: a.port }]);
+    const text = 'x'.repeat(1_000_000);
+    expect(await talk(gateway.port, text)).toBe(`a${text}bye`);
+    await until('the gateway to forget the connection', () => gateway.connections === 0);
+  });
+
+  it.runIf(hasTcpTable)('has both of its connections probed while nothing is said', async () => {
+    const a = await member('a');
+    const gateway = await gatewayTo([{ port: a.port }]);
+    const client = connect(gateway.port, '127.0.0.1');
+    ends.push(() => client.destroy());
+    await new Promise((resolve) => client.once('data', resolve));
+    await until('the probes of the client', () => probedConnections(gateway.port).join() === 'true');
+    const out = connectedTo(a.port);
+    expect(out).toHaveLength(1);
+    await until('the probes of the member', () => probedConnections(out[0] as number).join() === 'true');
+  });
+
+  it('takes members in turn', async () => {
+    const [a, b] = [await member('a'), await member('b')];
+    const gateway = await gatewayTo([{ port: a.port }, { port: b.port }]);
+    const said = [];
+    for (let i = 0; i < 4; i++) said.push((await talk(gateway.port, '')).charAt(0));
+    expect(said.sort().join('')).toBe('aabb');
+  });
+
+  it('keeps to the best priority, and to weights within it', async () => {
+    const [a, b, c] = [await member('a'), await member('b'), await member('c')];
+    const gateway = await gatewayTo([
+      { port: a.port, priority: 1, weight: 90 },
+      { port: b.port, priority: 1, weight: 10 },
+      { port: c.port, priority: 2, weight: 100 },
+    ]);
+    for (let i = 0; i < 60; i++) await talk(gateway.port, '');
+    expect(c.accepted()).toBe(0);
+    expect(a.accepted()).toBeGreaterThan(b.accepted());
+  });
+
+  it('takes the member that the dice fall on: by weight, and one without a weight once in a hundred times', async () => {
+    const [a, b, c] = [await member('a'), await member('b'), await member('c')];
+    const dice: number[] = [];
+    const random = { float: () => dice.shift() ?? 0 } as Random;
+    const weighted = [
+      { port: a.port, weight: 3 },
+      { port: b.port, weight: 1 },
+    ];
+    const both = await gatewayTo(weighted, 50, silentLog, { random });
+    const said = async (gateway: TcpGateway, ...thrown: number[]): Promise<string> => {
+      dice.push(...thrown);
+      const name = (await talk(gateway.port, '')).charAt(0);
+      expect(dice).toEqual([]);
+      return name;
+    };
+    expect([await said(both, 0), await said(both, 0.74), await said(both, 0.75), await said(both, 0.99)]).toEqual(['a', 'a', 'b', 'b']);
+    const all = await gatewayTo([...weighted, { port: c.port }], 50, silentLog, { random });
+    expect([await said(all, 0.0099), await said(all, 0.01, 0), await said(all, 0.99, 0.8)]).toEqual(['c', 'a', 'b']);
+  });
+
+  it('a port that is in use is told, and so is where it leads', async () => {
+    const a = await member('a');
+    const options = { retryMs: 50, clock: new RealClock(), random: new SeededRandom(7), log: silentLog };
+    const record = { port: 5, priority: 0, weight: 0 };
+    const gateway = new TcpGateway({
+      ...options,
+      targets: [
+        { ...record, host: 'm.test' },
+        { ...record, host: '::1' },
+      ],
+    });
+    ends.push(() => gateway.close());
+    expect([gateway.port, gateway.addresses]).toEqual([0, ['m.test:5', '[::1]:5']]);
+    await expect(gateway.listen('127.0.0.1', a.port)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+    await gateway.listen('', 0);
+    expect(gateway.port).toBeGreaterThan(0);
+  });
+
+  it('ends a client whose member goes, and a member whose client goes', async () => {
+    const a = await member('a');
+    const gateway = await gatewayTo([{ port: a.port }]);
+    const dial = async (): Promise<Socket> => {
+      const client = connect(gateway.port, '127.0.0.1');
+      client.on('error', () => undefined);
+      await new Promise((resolve) => client.once('data', resolve));
+      return client;
+    };
+    const [left, cut] = [await dial(), await dial()];
+    expect([gateway.connections, a.open.size]).toEqual([2, 2]);
+    left.resetAndDestroy();
+    await until('the member to be told', () => a.open.size === 1);
+    for (const socket of a.open) socket.resetAndDestroy();
+    await new Promise((resolve) => cut.once('close', resolve));
+    await until('the gateway to forget them', () => gateway.connections === 0);
+  });
+
+  it('closed, ends what is open and looks after no member any more', async () => {
+    const [away = 0] = await freePorts(1);
+    const a = await member('a');
+    const clock = new CountedClock();
+    const gateway = await gatewayTo([{ port: away }, { port: a.port }], 20, silentLog, { clock });
+    const client = connect(gateway.port, '127.0.0.1');
+    client.on('error', () => undefined);
+    await new Promise((resolve) => client.once('data', resolve));
+    expect(clock.timers.size).toBe(1);
+    const closed = new Promise((resolve) => client.once('close', resolve));
+    await gateway.close();
+    await closed;
+    expect(clock.timers.size).toBe(0);
+    expect(await talk(gateway.port, '')).toBe('');
+  });
+
+  it('passes over a member that refuses, and takes it back when it listens again', async () => {
+    const [away = 0] = await freePorts(1);
+    const a = await member('a');
+    const lines: string[] = [];
+    const log: Log = { ...silentLog, info: (m) => void lines.push(m), warn: (m) => void lines.push(m) };
+    const gateway = await gatewayTo([{ port: away }, { port: a.port }], 50, log);
+    for (let i = 0; i < 4; i++) expect(await talk(gateway.port, '')).toBe('abye');
+    expect(lines).toContain('deactivated endpoint');
+    await until('an attempt', () => lines.includes('failed to activate endpoint (stay inactive for another interval)'));
+    await member('b', away);
+    await until('the member to be back', () => lines.includes('activated'));
+    await until('a connection to it', async () => (await talk(gateway.port, '')) === 'bbye');
+  });
+
+  it('ends a client when no member is there', async () => {
+    const [away = 0] = await freePorts(1);
+    const gateway = await gatewayTo([{ port: away }], 60_000);
+    expect(await talk(gateway.port, 'hello')).toBe('');
+    await until('the gateway to forget the connection', () => gateway.connections === 0);
+  });
+});

@@ -1,0 +1,246 @@
+// A whole member from outside: what its stop and its failures leave for others.
+import { afterEach, describe, expect, it } from 'vitest';
+import type { MemoryDisk } from '../../../src/base/memory-disk.ts';
+import { Client } from '../../../src/client/index.ts';
+import { processFigures } from '../../../src/host/process-figures.ts';
+import { startRuntimeFigures } from '../../../src/host/runtime-figures.ts';
+import { nullTransport, type PeerTransport } from '../../../src/server/consensus/peer-transport.ts';
+import type { RunningServer } from '../../../src/server/server.ts';
+import { CountedClock, CountedDisk } from '../../support/counted.ts';
+import type { PasswordHasher } from '../../../src/server/auth/password-hasher.ts';
+import { MessageType } from '../../../src/raft/types.ts';
+import { FaultyDisk } from '../../support/faulty-disk.ts';
+import { clock, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
+import { TestCluster, until } from '../../unit/server/consensus/cluster.ts';
+
+describe('a leader that stops', () => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  afterEach(() => cluster.stop());
+
+  it('has another lead before it goes', async () => {
+    await cluster.start();
+    await until('a leader', () => cluster.leader !== undefined);
+    const { leader } = cluster;
+    const name = [...cluster.servers].find(([, server]) => server === leader)?.[0] as string;
+    const before = cluster.sent[MessageType.MsgTimeoutNow] ?? 0;
+    await cluster.stopOne(name);
+    expect(cluster.sent[MessageType.MsgTimeoutNow]).toBeGreaterThan(before);
+    await until('the next', () => cluster.leader !== undefined);
+  });
+});
+
+describe('a member that was away for long', () => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  afterEach(() => cluster.stop());
+
+  it('gets the whole store, and keeps no file of it', async () => {
+    await cluster.start(['--snapshot-count=5', '--snapshot-catchup-entries=2']);
+    await until('a leader', () => cluster.leader !== undefined);
+    const [name] = [...cluster.servers].find(([, server]) => server !== cluster.leader) as [string, RunningServer];
+    cluster.cut.add(name);
+    const client = new Client({ endpoints: ['in-process'], connect: () => (cluster.leader as RunningServer).channel() });
+    for (let i = 0; i < 30; i++) await client.put(`k${i % 3}`, `v${i}`);
+    cluster.cut.delete(name);
+    const { member } = cluster.servers.get(name) as RunningServer;
+    await until('the store', () => member.kv.currentRev === 31);
+    expect(cluster.sent[MessageType.MsgSnap]).toBeGreaterThan(0);
+    expect(cluster.fatal).toEqual([]);
+    const received = (): string[] =>
+      (cluster.disks.get(name) as MemoryDisk).list(`${name}/member/snap`).filter((f) => f.endsWith('.snap.db'));
+    await until('its file to go', () => received().length === 0);
+    // It goes on with what comes.
+    await client.put('k', 'v');
+    await until('the next entry', () => member.kv.currentRev === 32);
+    // And it knows when all of it was written.
+    const { times } = cluster.servers.get(name) as RunningServer;
+    await until('the times', () => Array.from({ length: 31 }, (_, i) => times.of(i + 2)).every(({ time }) => time > 0));
+    client.close();
+  });
+});
+
+it('a member whose log and store were replaced does not keep the times of the old ones', async () => {
+  const disk = new FaultyDisk(clock);
+  const old = await startOn(disk);
+  await old.client.put('k', 'v');
+  await old.stop();
+  const again = await startOn(disk);
+  expect(again.server.times.of(2).time).toBeGreaterThan(0);
+  await again.stop();
+  for (const dir of ['snap', 'wal']) disk.removeTree(`data/member/${dir}`);
+  const member = await startOn(disk);
+  expect(member.server.times.of(2).time).toBe(0);
+  await member.stop();
+});
+
+it('a member whose log and store were replaced by older copies keeps only the times of these', async () => {
+  const [disk, older] = [new FaultyDisk(clock), new FaultyDisk(clock)];
+  for (const [one, writes] of [[disk, 3] as const, [older, 1] as const]) {
+    const member = await startOn(one);
+    for (let i = 0; i < writes; i++) await member.client.put('k', 'v');
+    await member.stop();
+  }
+  const path = 'data/member/revision-times';
+  const [from, to] = [disk.open(path, { write: false }), older.open(path, { write: true, truncate: true })];
+  const bytes = Buffer.alloc(from.size());
+  from.read(bytes, 0);
+  to.write(bytes, 0);
+  for (const file of [from, to]) file.close();
+  const member = await startOn(older);
+  expect([2, 3, 4].map((revision) => member.server.times.of(revision).time > 0)).toEqual([true, false, false]);
+  await member.stop();
+});
+
+describe('a start that fails', () => {
+  it('leaves the directory to the next one, and no disk thread', async () => {
+    const disk = new FaultyDisk(clock);
+    const make = disk.thread.bind(disk);
+    const threads = new Set<object>();
+    disk.thread = () => {
+      const thread = make();
+      const end = thread.close.bind(thread);
+      threads.add(thread);
+      thread.close = () => (threads.delete(thread), end());
+      return thread;
+    };
+    await expect(startOn(disk, { args: ['--initial-cluster=other=http://localhost:2380'] })).rejects.toThrow(`couldn't find local name`);
+    expect(threads.size).toBe(0);
+    const member = await startOn(disk);
+    await member.client.put('k', 'v');
+    await expect(startOn(disk)).rejects.toThrow('in use');
+    await member.stop();
+    expect(threads.size).toBe(0);
+    const again = await startOn(disk);
+    expect(await again.client.getText('k')).toBe('v');
+    await again.stop();
+  });
+});
+
+/** A cluster of one whose peer, if there is any, has another content. */
+const differing: PeerTransport = {
+  ...nullTransport,
+  hashes: (rev, done) => done(new Map([[9n, { hash: 1, hashRevision: rev, compactRevision: -1, revision: rev }]])),
+};
+
+describe('with the gate InitialCorruptCheck', () => {
+  const args = ['--feature-gates=InitialCorruptCheck=true'];
+
+  it('a member that was here before compares itself with the others, and leaves nothing open when it must not serve', async () => {
+    const clock = new CountedClock();
+    const disk = new CountedDisk(clock);
+    const first = await startOn(disk, { args, clock, transport: differing });
+    await first.client.put('k', 'v');
+    await first.stop();
+    await expect(startOn(disk, { args, clock, transport: differing })).rejects.toThrow('found data inconsistency with peers');
+    expect([...disk.held.values()]).toEqual([]);
+    expect([...clock.timers.values()]).toEqual([]);
+    await (await startOn(disk, { transport: differing })).stop();
+  });
+});
+
+it.each([
+  [[], []],
+  // Whether the store is full; what may be compacted, ten times in that time; whether the members hold the same.
+  [['--auto-free-space'], [5_000]],
+  [['--auto-compaction-retention=1m'], [6_000]],
+  [['--corrupt-check-time=7s'], [7_000]],
+])('with %j a member has a duty every %j ms, beside removing old files', async (args, duties) => {
+  const clock = new CountedClock();
+  const member = await startOn(new CountedDisk(clock), { args, clock });
+  const periods = [...clock.timers.values()].map((timer) => Number(/^every (\d+) ms/.exec(timer)?.[1]));
+  expect(periods.filter((ms) => [5_000, 6_000, 7_000, 30_000].includes(ms)).sort()).toEqual([30_000, ...duties]);
+  await member.stop();
+});
+
+it('a lease lasts for an election and a half at least', async () => {
+  const member = await startOn(new FaultyDisk(clock), { args: ['--heartbeat-interval=100', '--election-timeout=5000'] });
+  const ttls: number[] = [];
+  for (const seconds of [1, 8, 9]) ttls.push((await member.client.grantLease(seconds)).TTL);
+  await member.stop();
+  expect(ttls).toEqual([8, 8, 9]);
+});
+
+it('metrics tell of the process and its runtime as far as they are known', async () => {
+  const runtimeFigures = startRuntimeFigures();
+  const stats = { served: 3, refused: 4 };
+  const silent: PasswordHasher = { hash() {}, compare() {}, close() {} };
+  const names = [
+    'process_open_fds',
+    'nodejs_heap_size_total_bytes',
+    'tsetcd_eventloop_longest_seconds{work="apply"} ',
+    'tsetcd_auth_passwords_checked',
+  ];
+  const known = async (more: Parameters<typeof startOn>[1]): Promise<string[]> => {
+    const member = await startOn(new FaultyDisk(clock), { hasher: silent, ...more });
+    const text = member.server.metrics.text();
+    await member.stop();
+    return names.filter((name) => text.includes(name));
+  };
+  expect(await known({})).toEqual([]);
+  expect(await known({ figures: processFigures })).toEqual(names.slice(0, 1));
+  expect(await known({ runtimeFigures })).toEqual([]);
+  expect(await known({ figures: processFigures, runtimeFigures, hasher: { ...silent, stats } })).toEqual(names);
+});
+
+it('a member that was removed has nobody to hand over to, and says once that it ends', async () => {
+  const fatal: Error[] = [];
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  await cluster.start();
+  await until('a leader', () => cluster.leader !== undefined);
+  const { member } = cluster.leader as RunningServer;
+  const [name, other] = [...cluster.servers].find(([, server]) => server.member !== member) as [string, RunningServer];
+  const removed = await new Promise((resolve) => member.removeMember(other.member.memberId, resolve));
+  expect(removed).toBeUndefined();
+  await until('the end to be told', () => cluster.fatal.length > 0);
+  other.member.handOver = () => fatal.push(new Error('asked to hand over'));
+  await cluster.stopOne(name);
+  expect([fatal, cluster.fatal]).toMatchObject([[], [{ code: 'member-removed' }]]);
+  await cluster.stop();
+});
+
+it('a stop ends the worker that checks passwords', async () => {
+  let closed = 0;
+  const hasher: PasswordHasher = {
+    hash: (_password, _cost, done) => done(undefined, ''),
+    compare: (_password, _hash, done) => done(undefined, false),
+    close: () => closed++,
+  };
+  const member = await startOn(new FaultyDisk(clock), { hasher });
+  expect(closed).toBe(0);
+  await member.stop();
+  expect(closed).toBe(1);
+});
+
+describe('a disk that fails', () => {
+  let member: Member;
+
+  it('ends the member: that is told once, and nothing more is written', async () => {
+    const disk = new FaultyDisk(clock);
+    const fatal: Error[] = [];
+    member = await startOn(disk, { onFatal: (error) => fatal.push(error) });
+    await member.client.put('k', 'acknowledged');
+    let failing = true;
+    const written: string[] = [];
+    disk.fault = (op, path) => {
+      // Its first segment keeps the name under which it was made.
+      const isLog = path.includes('/member/wal');
+      if (op === 'write' || op === 'rename') written.push(path);
+      return failing && isLog && (op === 'write' || op === 'sync') ? 'EIO' : undefined;
+    };
+    const lost = member.client.put('k', 'lost', { timeoutMs: 2000 }).then(
+      () => 'acknowledged',
+      () => 'refused',
+    );
+    await until('the end to be told', () => fatal.length > 0);
+    expect(fatal).toMatchObject([{ code: 'EIO' }]);
+    // The disk is well again: too late, for what it has is not known.
+    failing = false;
+    written.length = 0;
+    await member.stop();
+    expect(await lost).toBe('refused');
+    expect([fatal.length, written.filter((path) => path.includes('/snap/'))]).toEqual([1, []]);
+    disk.fault = () => undefined;
+    const again = await startOn(disk);
+    expect(['acknowledged', 'lost']).toContain(await again.client.getText('k'));
+    await again.stop();
+  });
+});

@@ -1,0 +1,176 @@
+// Auth calls on their way into the log, and logins that start over when users change under them.
+import { describe, expect, it, vi } from 'vitest';
+import type { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Auth, type MethodDef } from '../../../../src/api/gen/methods.ts';
+import type { RaftRequest } from '../../../../src/api/proposal.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { emptyBytes } from '../../../../src/base/bytes.ts';
+import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
+import { registerAuth } from '../../../../src/server/services/auth.ts';
+import { ServiceContext } from '../../../../src/server/services/context.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { InProcessChannel } from '../../../../src/wire/in-process.ts';
+import { LoneMember, noAuth, refusal, until, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+
+type Done = (error: Status | undefined, request: RaftRequest | undefined) => void;
+
+function server(auth: Partial<AuthStore> & { revision?: number }) {
+  const store = { ...noAuth, ...auth };
+  const member = new LoneMember({ auth: store });
+  const table = new HandlerTable();
+  const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0) });
+  registerAuth(context);
+  const channel = new InProcessChannel({ table, clock: member.clock });
+  const login = (signal?: AbortSignal) => channel.unary(Auth.authenticate, { name: 'ann', password: 'secret' }, { signal });
+  return { store, member, context, channel, login };
+}
+
+it('each call reaches the log as the request of its kind, as it was prepared', async () => {
+  const kinds: string[] = [];
+  const { channel, member } = server({
+    prepare: (request, done) => {
+      kinds.push(...Object.keys(request).filter((k) => request[k as keyof RaftRequest] !== undefined));
+      done(undefined, { authUserAdd: { name: 'prepared' } });
+    },
+  });
+  const proposed: RaftRequest[] = [];
+  member.propose = (request, _auth, completion) => {
+    proposed.push(request);
+    completion.complete(undefined, { error: undefined, rev: 5, body: [], whenCompacted: undefined });
+  };
+  const calls = Object.values(Auth).filter((m) => m !== (Auth.authenticate as unknown)) as MethodDef<
+    object,
+    { header: { revision: number } }
+  >[];
+  for (const m of calls) expect((await channel.unary(m, {})).header.revision).toBe(5);
+  const fields = calls.map((m) => (m.name.startsWith('Auth') ? `a${m.name.slice(1)}` : `auth${m.name}`));
+  expect(kinds.filter((k) => k.startsWith('auth'))).toEqual(fields satisfies string[] as (keyof InternalRaftRequest)[]);
+  expect(new Set(proposed.map((r) => r.authUserAdd?.name))).toEqual(new Set(['prepared']));
+});
+
+it('what cannot be prepared, or is refused when it is applied, is answered with the reason', async () => {
+  let done: [Status | undefined, RaftRequest | undefined] = [errors.requestTooManyRequests, undefined];
+  const { channel } = server({ prepare: (_request, told) => told(...done) });
+  expect(await refusal(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.requestTooManyRequests);
+  done = [undefined, { authUserAdd: { name: 'a' } }];
+  expect(await refusal(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.authNotEnabled);
+});
+
+describe('a login', () => {
+  const proposal: RaftRequest = { authenticate: { name: 'ann', simpleToken: 't' } };
+  const result = { error: undefined, rev: 3, body: [emptyBytes], whenCompacted: undefined };
+
+  it('has its password looked at for its address once the member has caught up, and nothing else of it is proposed', async () => {
+    const asked: unknown[] = [];
+    const { login, member, context } = server({
+      enabled: true,
+      prepare: (request, done, from) => {
+        asked.push(request.authenticate, from);
+        done(undefined, proposal);
+      },
+    });
+    const proposed: unknown[] = [];
+    member.propose = (request, auth, completion) => {
+      proposed.push(request, auth);
+      completion.complete(undefined, result);
+    };
+    expect((await login()).header?.revision).toBe(3);
+    expect(asked).toEqual([{ name: 'ann', password: 'secret', simpleToken: '' }, 'in-process']);
+    expect(proposed).toEqual([proposal, undefined]);
+    member.loseLeader();
+    expect(await refusal(login())).toEqual(errors.noLeader);
+    expect(asked).toHaveLength(2);
+    expect([context.logins.remembered, context.logins.waiting]).toEqual([0, 0]);
+  });
+
+  it('counts as a failure when the password is wrong, and for no other reason', async () => {
+    let refused: Status = errors.requestTooManyRequests;
+    const { login, context, store, member } = server({ enabled: true, prepare: (_request, done) => done(refused, undefined) });
+    expect(await refusal(login())).toEqual(refused);
+    expect(context.logins.remembered).toBe(0);
+    refused = errors.authFailed;
+    expect(await refusal(login())).toEqual(refused);
+    expect(context.logins.remembered).toBe(3);
+    // One that is right clears its connection.
+    store.prepare = (_request, done) => done(undefined, proposal);
+    member.propose = (_request, _auth, completion) => completion.complete(undefined, result);
+    await login();
+    expect(context.logins.remembered).toBe(2);
+  });
+
+  it('is refused at once where too many wait', async () => {
+    const { login, context } = server({ enabled: true, prepare: () => expect.unreachable() });
+    context.logins.enter = () => false;
+    expect(await refusal(login())).toEqual(errors.requestTooManyRequests);
+  });
+
+  it('while auth is off is not held up, and told so', async () => {
+    const { login, context } = server({ enabled: false, prepare: (_request, done) => done(errors.authFailed, undefined) });
+    for (let i = 0; i < 20; i++) expect(await refusal(login())).toEqual(errors.authFailed);
+    expect(context.logins.remembered).toBe(0);
+  });
+
+  it('starts over when users changed before its token was applied, but not for ever', async () => {
+    let changes = 1;
+    let looked = 0;
+    const { login, member, store, context } = server({
+      enabled: true,
+      prepare: (_request, done) => {
+        looked++;
+        done(undefined, proposal);
+      },
+    });
+    member.propose = (_request, _auth, completion) => {
+      if (changes-- > 0) Object.assign(store, { revision: store.revision + 1 });
+      completion.complete(undefined, result);
+    };
+    const leave = vi.spyOn(context.logins, 'left');
+    await login();
+    expect(looked).toBe(2);
+    // It has left the line the first time.
+    expect(leave).toHaveBeenCalledTimes(1);
+    changes = Infinity;
+    looked = 0;
+    // The password may be an old one.
+    expect(await refusal(login())).toEqual(errors.authOldRevision);
+    expect(looked).toBe(10);
+    expect(context.logins.waiting).toBe(0);
+  });
+
+  it.each([
+    ['the log', [errors.timeout, undefined]],
+    ['apply', [undefined, { ...result, error: errors.authFailed }]],
+  ] as const)('that %s refuses is told so', async (_, answer) => {
+    const { login, member } = server({ enabled: true, prepare: (_request, done) => done(undefined, proposal) });
+    member.propose = (_request, _auth, completion) => completion.complete(...(answer as [Status | undefined, typeof result | undefined]));
+    expect(await refusal(login())).toEqual(answer[0] ?? errors.authFailed);
+  });
+
+  it('gives its place at the hasher to the next when it is over, and is passed over when its caller has gone', async () => {
+    const atWork: Done[] = [];
+    const names: string[] = [];
+    const { channel, context, member } = server({
+      enabled: true,
+      prepare: (request, done) => {
+        names.push(request.authenticate?.name ?? '');
+        atWork.push(done);
+      },
+    });
+    member.propose = (_request, _auth, completion) => completion.complete(undefined, result);
+    const abort = new AbortController();
+    const login = (name: string, signal?: AbortSignal) => channel.unary(Auth.authenticate, { name, password: 'p' }, { signal });
+    const first = ['a', 'b', 'c', 'd'].map((name) => login(name));
+    await until(() => atWork.length === 4);
+    const gone = refusal(login('e', abort.signal));
+    const last = login('f');
+    expect(context.logins.waiting).toBe(2);
+    abort.abort();
+    await gone;
+    for (const done of atWork.splice(0)) done(undefined, proposal);
+    await Promise.all(first);
+    await until(() => atWork.length === 1);
+    atWork[0]?.(undefined, proposal);
+    await last;
+    expect(names).toEqual(['a', 'b', 'c', 'd', 'f']);
+  });
+});

@@ -1,0 +1,139 @@
+// What calls have in common: their headers, tokens that are younger than the member, and answers put together from parts.
+import { expect, it } from 'vitest';
+import { ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Cluster, KV, Maintenance, Watch } from '../../../../src/api/gen/methods.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { acceptOrFail, Proposal, ServiceContext, type EncodedCall } from '../../../../src/server/services/context.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { LoneMember, noAuth, refusal, Services, until, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+
+const contextOf = (of: object): ServiceContext =>
+  new ServiceContext(new HandlerTable(), Object.assign(Object.create(new LoneMember()) as LoneMember, of), {
+    snapshots: new ZeroSnapshot(0),
+  });
+
+it.each([
+  { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 },
+  { clusterId: 2n ** 64n - 1n, memberId: 0n, revision: 1, raftTerm: 0 },
+  { clusterId: 0n, memberId: 1n, revision: 0, raftTerm: 128 },
+  { clusterId: 2n ** 64n - 1n, memberId: 2n ** 64n - 1n, revision: Number.MAX_SAFE_INTEGER, raftTerm: Number.MAX_SAFE_INTEGER },
+])('a header is one field with what is not zero: %o', (header) => {
+  const { revision, ...member } = header;
+  const context = contextOf(member);
+  const bytes = context.header(revision);
+  const wanted = ResponseHeader.encode(header);
+  expect(Buffer.from(bytes)).toEqual(Buffer.concat([Buffer.of(0x0a, wanted.length), wanted]));
+  expect(context.headerMessage(revision)).toEqual(header);
+});
+
+it('a header follows revision and term', () => {
+  const member = { raftTerm: 5 };
+  const context = contextOf(member);
+  const decoded = (rev: number): unknown[] => {
+    const { revision, raftTerm } = ResponseHeader.decode(context.header(rev).subarray(2));
+    return [revision, raftTerm];
+  };
+  expect([decoded(1), decoded(2), decoded(2)]).toEqual([
+    [1, 5],
+    [2, 5],
+    [2, 5],
+  ]);
+  Object.assign(context.member, { raftTerm: 6 });
+  expect(decoded(2)).toEqual([2, 6]);
+});
+
+it('a proposal answers once, with header and body or with the reason', () => {
+  const context = contextOf({});
+  const said: unknown[] = [];
+  const call = { fail: (s: Status) => said.push(s), replyEncoded: (parts: readonly Uint8Array[]) => said.push(parts.slice(1)) };
+  const proposal = new Proposal(context, call as unknown as EncodedCall);
+  const [a, b] = [utf8('a'), utf8('b')];
+  const result = { error: undefined, rev: 1, whenCompacted: undefined };
+  for (const body of [[], [a], [a, b]]) proposal.complete(undefined, { ...result, body });
+  proposal.complete(undefined, { ...result, error: errors.noSpace, body: [] });
+  proposal.complete(errors.timeout, undefined);
+  expect(said).toEqual([[], [a], [a, b], errors.noSpace, errors.timeout]);
+  expect(acceptOrFail(call, undefined)).toBe(true);
+  expect(acceptOrFail(call, errors.noLeader)).toBe(false);
+  expect(said.at(-1)).toBe(errors.noLeader);
+});
+
+it('a token younger than what the member has applied makes it catch up first', async () => {
+  let index = 4;
+  const auth = { ...noAuth, enabled: true, tokenIndex: () => index };
+  const { channel, member } = new Services({ auth });
+  let rounds = 0;
+  let answer: ((error: Status | undefined) => void) | undefined;
+  member.linearizableRead = (done) => {
+    rounds++;
+    answer = done;
+  };
+  await channel.unary(Maintenance.status, {});
+  expect(rounds).toBe(0);
+  index = 5;
+  const waits = channel.unary(Maintenance.status, {});
+  expect(rounds).toBe(1);
+  answer?.(undefined);
+  await waits;
+  const fails = refusal(channel.unary(Maintenance.status, {}));
+  answer?.(errors.noLeader);
+  expect(await fails).toEqual(errors.noLeader);
+  // Who has gone meanwhile is not looked after.
+  const abort = new AbortController();
+  let served = 0;
+  Object.defineProperty(member.cluster, 'members', { value: () => (served++, []) });
+  const gone = refusal(channel.unary(Cluster.memberList, {}, { signal: abort.signal }));
+  abort.abort();
+  await gone;
+  answer?.(undefined);
+  expect(served).toBe(0);
+  Object.assign(auth, { enabled: false });
+  await channel.unary(Maintenance.status, {});
+  expect(rounds).toBe(3);
+});
+
+it('streams too wait until the member knows their token, and keep what was asked meanwhile', async () => {
+  const auth = { ...noAuth, enabled: true, tokenIndex: () => 5 };
+  const { channel, member } = new Services({ auth });
+  const answers: ((error: Status | undefined) => void)[] = [];
+  member.linearizableRead = (done) => void answers.push(done);
+  const open = (): { readonly told: unknown[]; readonly cancel: () => void } => {
+    const told: unknown[] = [];
+    const stream = channel.stream(Watch.watch, {});
+    stream.onMessage = (m) => told.push(m.created);
+    stream.onEnd = (status) => told.push(status.message);
+    stream.send({ createRequest: { key: utf8('k') } });
+    return { told, cancel: () => stream.cancel() };
+  };
+  const [known, refused, gone] = [open(), open(), open()];
+  await until(() => answers.length === 3);
+  expect(known.told).toEqual([]);
+  gone.cancel();
+  answers[0]?.(undefined);
+  answers[1]?.(errors.noLeader);
+  answers[2]?.(undefined);
+  await until(() => known.told.length > 0 && refused.told.length > 0);
+  expect([known.told, refused.told, member.kv.watchers.watcherCount]).toEqual([[true], [errors.noLeader.message], 1]);
+  known.cancel();
+});
+
+it('a read that waits for the member to catch up is not served for a caller that has gone', async () => {
+  const { channel, member } = new Services();
+  const reads: (() => void)[] = [];
+  member.linearizableRead = (done) => reads.push(() => done(undefined));
+  let read = 0;
+  const range = member.kv.range.bind(member.kv);
+  member.kv.range = (query) => (read++, range(query));
+  const abort = new AbortController();
+  const [kept, gone] = [
+    channel.unary(KV.range, { key: utf8('k') }),
+    refusal(channel.unary(KV.range, { key: utf8('k') }, { signal: abort.signal })),
+  ];
+  abort.abort();
+  await gone;
+  await until(() => reads.length === 2);
+  for (const done of reads) done();
+  await kept;
+  expect(read).toBe(1);
+});

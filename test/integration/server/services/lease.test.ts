@@ -1,0 +1,162 @@
+// Lease calls beside what recordings show: ids, limits, rights that change, and the flow of a keepalive stream.
+import { describe, expect, it } from 'vitest';
+import { Lease } from '../../../../src/api/gen/methods.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
+import { freeLeaseId } from '../../../../src/server/services/lease.ts';
+import { registerServices } from '../../../../src/server/services/services.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { InProcessChannel } from '../../../../src/wire/in-process.ts';
+import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+
+it('an id that the member picks is positive and free', () => {
+  const ids = [0n, 1n << 63n, 5n, (1n << 63n) | 6n];
+  const member = { nextId: () => ids.shift(), lessor: { has: (id: bigint) => id === 5n } } as unknown as MemberFacade;
+  expect(freeLeaseId(member)).toBe(6n);
+});
+
+it('a grant without an id is given one, another keeps its own', async () => {
+  const { channel, member } = new Services();
+  const { ID } = await channel.unary(Lease.leaseGrant, { TTL: 60 });
+  expect([ID > 0n, member.lessor.has(ID)]).toEqual([true, true]);
+  expect((await channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 })).ID).toBe(7n);
+  expect(await refusal(channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 }))).toEqual(errors.leaseExist);
+  await channel.unary(Lease.leaseRevoke, { ID: 7n });
+  expect(await refusal(channel.unary(Lease.leaseRevoke, { ID: 7n }))).toEqual(errors.leaseNotFound);
+});
+
+it('no more leases are granted than there may be', async () => {
+  const member = new LoneMember();
+  const table = new HandlerTable();
+  const limits = { watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 2 };
+  registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits });
+  const channel = new InProcessChannel({ table, clock: member.clock });
+  for (const ID of [1n, 2n]) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
+  expect(await refusal(channel.unary(Lease.leaseGrant, { ID: 3n, TTL: 60 }))).toEqual(errors.requestTooManyRequests);
+  await channel.unary(Lease.leaseRevoke, { ID: 1n });
+  await channel.unary(Lease.leaseGrant, { ID: 3n, TTL: 60 });
+});
+
+describe('the time that is left', () => {
+  it('comes with the time granted, and with the keys where they are wanted', async () => {
+    const services = new Services();
+    const { channel, member } = services;
+    await channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
+    const txn = member.kv.write();
+    txn.put(utf8('k'), utf8('v'), 5n);
+    txn.end();
+    const ask = member.leaseTimeToLive.bind(member);
+    member.leaseTimeToLive = (id, keys, done) =>
+      ask(id, keys, (error, lease) => done(error, lease && { ...lease, ttl: Math.min(lease.ttl, 41) }));
+    const plain = await channel.unary(Lease.leaseTimeToLive, { ID: 5n });
+    expect(plain).toMatchObject({ ID: 5n, TTL: 41, grantedTTL: 60, keys: [], header: { revision: 2 } });
+    expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true })).keys.map(latin1)).toEqual(['k']);
+    expect(await channel.unary(Lease.leaseTimeToLive, { ID: 6n })).toMatchObject({ ID: 6n, TTL: -1, grantedTTL: 0 });
+    member.leaseTimeToLive = (_id, _keys, done) => done(errors.timeout, undefined);
+    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n }))).toEqual(errors.timeout);
+  });
+
+  it('is told to who may not see the keys, without them', async () => {
+    let denied: Status | undefined;
+    const mayRead = (_info: unknown, _id: bigint, write: boolean): Status | undefined => (write ? errors.permissionDenied : denied);
+    const info = { username: 'ann', revision: 1 };
+    const auth = { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkLease: mayRead };
+    const { channel, member } = new Services({ auth });
+    member.lessor.grant(5n, 60);
+    const ask = member.leaseTimeToLive.bind(member);
+    // A key out of reach is attached while the leader is asked.
+    member.leaseTimeToLive = (id, keys, done) => {
+      denied = errors.permissionDenied;
+      ask(id, keys, done);
+    };
+    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(errors.permissionDenied);
+    expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n })).grantedTTL).toBe(60);
+    denied = undefined;
+    member.leaseTimeToLive = (id, keys, done) => {
+      Object.assign(auth, { revision: 2 });
+      ask(id, keys, done);
+    };
+    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(errors.authOldRevision);
+  });
+});
+
+describe('a keepalive stream', () => {
+  /** A stream whose renewals are answered when the test says so. */
+  function keepAlive() {
+    const services = new Services();
+    const renewals: { id: bigint; done: (error: Status | undefined, ttl: number) => void }[] = [];
+    services.member.renewLease = (id, done) => renewals.push({ id, done });
+    const said: (string | Status)[] = [];
+    const call = {
+      metadata: new Map(),
+      peer: { address: '', commonName: undefined, viaGateway: false },
+      room: true,
+      onMessage: undefined as ((m: { ID: bigint }) => void) | undefined,
+      onHalfClose: undefined as (() => void) | undefined,
+      onDrain: undefined as (() => void) | undefined,
+      onCancel: undefined as (() => void) | undefined,
+      send(m: { ID: bigint; TTL: number; header: { revision: number } }): boolean {
+        said.push(`${m.ID}: ${m.TTL} at ${m.header.revision}`);
+        return this.room;
+      },
+      pause: () => said.push('pause'),
+      resume: () => said.push('resume'),
+      end: () => said.push('end'),
+      fail: (status: Status) => said.push(status),
+    };
+    services.table.streams.get(Lease.leaseKeepAlive.path)!.handler(call as never);
+    return { services, renewals, said, call };
+  }
+
+  it('renews one after the other, and tells of leases that are gone', async () => {
+    const { services, renewals, said, call } = keepAlive();
+    for (const ID of [1n, 2n, 3n]) call.onMessage?.({ ID });
+    expect(renewals.map((r) => r.id)).toEqual([1n]);
+    await services.put('k');
+    renewals[0]?.done(undefined, 30);
+    expect(renewals.map((r) => r.id)).toEqual([1n, 2n]);
+    renewals[1]?.done(errors.leaseNotFound, 0);
+    call.onHalfClose?.();
+    expect(said).toEqual(['1: 30 at 1', '2: 0 at 2']);
+    renewals[2]?.done(undefined, 10);
+    expect(said.slice(2)).toEqual(['3: 10 at 2', 'end']);
+    expect(services.member.listeners).toBe(0);
+  });
+
+  it('ends with any other error, and renews nothing more', () => {
+    const { renewals, said, call, services } = keepAlive();
+    call.onMessage?.({ ID: 1n });
+    call.onMessage?.({ ID: 2n });
+    renewals[0]?.done(errors.timeout, 0);
+    expect([said, renewals.length, services.member.listeners]).toEqual([[errors.timeout], 1, 0]);
+  });
+
+  it('waits for a client that does not read, and reads no further when too many renewals wait', () => {
+    const { renewals, said, call } = keepAlive();
+    call.room = false;
+    for (let ID = 0n; ID < 1026n; ID++) call.onMessage?.({ ID });
+    // One is at work, 1025 wait.
+    expect(said).toEqual(['pause']);
+    renewals[0]?.done(undefined, 1);
+    expect([said.length, renewals.length]).toEqual([2, 1]);
+    call.onDrain?.();
+    expect(said.slice(2)).toEqual(['resume']);
+    expect(renewals.length).toBe(2);
+  });
+
+  it('ends at once when nothing waits any more', () => {
+    const { said, call } = keepAlive();
+    call.onHalfClose?.();
+    expect(said).toEqual(['end']);
+  });
+
+  it('says nothing of a renewal that comes back when the client has gone', () => {
+    const { renewals, said, call } = keepAlive();
+    call.onMessage?.({ ID: 1n });
+    call.onMessage?.({ ID: 2n });
+    call.onCancel?.();
+    renewals[0]?.done(undefined, 1);
+    expect([said, renewals.length]).toEqual([[], 1]);
+  });
+});

@@ -1,0 +1,50 @@
+// Requests that wait for something else: renewals for the leader, reads for the read index, while roles change.
+import { expect, it } from 'vitest';
+import { KV, Lease } from '../../../../src/api/gen/methods.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
+import { LoneMember, refusal, Services, until } from '../../../unit/server/services/lone-member.ts';
+
+it('keepalives that wait for the leader are all answered, however many', async () => {
+  const services = new Services();
+  await services.channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
+  const { member } = services;
+  const renew = member.renewLease.bind(member);
+  member.renewLease = (id, done) => member.clock.defer(() => renew(id, done));
+  const opened = services.stream(Lease.leaseKeepAlive);
+  const count = 3000;
+  for (let i = 0; i < count; i++) opened.stream.send({ ID: 5n });
+  await until(() => opened.got.length >= count);
+  expect(opened.got.length).toBe(count);
+  opened.stream.cancel();
+});
+
+it.each([
+  ['one key', {}],
+  ['a range', { rangeEnd: utf8('l') }],
+])('a read of %s that waited is refused when permissions changed meanwhile', async (_, more) => {
+  let revision = 7;
+  const auth = {
+    ...new LoneMember().auth,
+    enabled: true,
+    authInfo: () => ({ error: undefined, info: { username: 'reader', revision: 7 } }),
+  } as unknown as AuthStore;
+  Object.defineProperty(auth, 'revision', { get: () => revision });
+  const services = new Services({ auth });
+  await services.put('k', 'secret');
+  const waiting: ((error: Status | undefined) => void)[] = [];
+  services.member.linearizableRead = (done) => waiting.push(done);
+  const read = (): Promise<unknown> => services.channel.unary(KV.range, { key: utf8('k'), ...more });
+
+  const sound = read();
+  await until(() => waiting.length === 1);
+  waiting[0]?.(undefined);
+  await expect(sound).resolves.toMatchObject({ count: 1 });
+
+  const late = read();
+  await until(() => waiting.length === 2);
+  revision++;
+  waiting[1]?.(undefined);
+  expect(await refusal(late)).toEqual(errors.authOldRevision);
+});

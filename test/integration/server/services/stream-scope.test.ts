@@ -1,0 +1,89 @@
+// Streams end once, whoever ends them, and let go of what they have taken.
+import { beforeEach, expect, it } from 'vitest';
+import { Lease } from '../../../../src/api/gen/methods.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { ServiceContext } from '../../../../src/server/services/context.ts';
+import type { StreamScope } from '../../../../src/server/services/stream-scope.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { LoneMember, noAuth, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+
+let member: LoneMember;
+let said: unknown[];
+beforeEach(() => {
+  said = [];
+});
+
+function open(metadata: Record<string, string> = {}, denied?: Status) {
+  const info = { username: 'ann', revision: 1 };
+  const auth =
+    denied === undefined ? noAuth : { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkUser: () => denied };
+  member = new LoneMember({ auth });
+  const table = new HandlerTable();
+  const audit = { asked: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) => said.push([user, message, why]) };
+  const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0), audit: audit as never });
+  let scope: StreamScope<unknown, unknown> | undefined;
+  context.stream(Lease.leaseKeepAlive, (opened) => (scope = opened as never));
+  const call = {
+    metadata: new Map(Object.entries(metadata).map(([k, v]) => [k, [v]])),
+    peer: { address: '', commonName: undefined, viaGateway: false },
+    onMessage: undefined as ((m: unknown) => void) | undefined,
+    onCancel: undefined as (() => void) | undefined,
+    end: () => said.push('end'),
+    fail: (status: Status) => said.push(status),
+  };
+  table.streams.get(Lease.leaseKeepAlive.path)!.handler(call as never);
+  scope!.onOver(() => said.push('over'));
+  return { scope: scope!, call };
+}
+
+it.each<[string, (o: ReturnType<typeof open>) => void, unknown[]]>([
+  ['its handler', ({ scope }) => scope.end(), ['over', 'end']],
+  ['an error', ({ scope }) => scope.fail(errors.timeout), ['over', errors.timeout]],
+  ['its client', ({ call }) => call.onCancel?.(), ['over']],
+  ['the member that stops', () => member.stop(), ['over', errors.stopped]],
+  ['the loss of the leader', () => member.loseLeader(), ['over', errors.noLeader]],
+])('ended by %s, a stream is over for all', (_, end, wanted) => {
+  const opened = open({ hasleader: 'true' });
+  expect([opened.scope.over, member.listeners]).toEqual([false, 2]);
+  end(opened);
+  expect([opened.scope.over, member.listeners, said]).toEqual([true, 0, wanted]);
+  for (const again of [() => opened.scope.end(), () => opened.scope.fail(errors.timeout), () => opened.call.onCancel?.()]) again();
+  expect(said).toEqual(wanted);
+  // What is taken by one that is over is let go at once.
+  opened.scope.onOver(() => said.push('late'));
+  expect(said.at(-1)).toBe('late');
+});
+
+it('who did not ask for a leader stays when it is lost', () => {
+  const { scope } = open({ hasleader: 'false' });
+  member.loseLeader();
+  expect(scope.over).toBe(false);
+});
+
+it('each message is seen by whom the rules let pass, and told to the audit log', () => {
+  const message = { ID: 5n };
+  const { scope, call } = open({}, undefined);
+  const seen: unknown[] = [];
+  scope.onRequest = (request) =>
+    seen.push(
+      request.shape((m) => m === message),
+      request.open(),
+      request.info,
+    );
+  call.onMessage?.(message);
+  expect(seen).toEqual([true, message, undefined]);
+  expect(said).toEqual([[undefined, message, undefined]]);
+});
+
+it('a message that is refused ends the stream, unless somebody takes the reason', () => {
+  const message = { ID: 5n };
+  const { scope, call } = open({}, errors.permissionDenied);
+  const refusals: Status[] = [];
+  scope.onRequest = (request) => expect(request.open((status) => refusals.push(status))).toBeUndefined();
+  call.onMessage?.(message);
+  expect([scope.over, refusals]).toEqual([false, [errors.permissionDenied]]);
+  scope.onRequest = (request) => expect(request.open()).toBeUndefined();
+  call.onMessage?.(message);
+  const told = ['ann', message, errors.permissionDenied.message];
+  expect([scope.over, said]).toEqual([true, [told, 'over', errors.permissionDenied, told]]);
+});

@@ -1,0 +1,332 @@
+// What a watch stream answers to each request, which events its watchers see, and when it tells of progress.
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Watch } from '../../../../src/api/gen/methods.ts';
+import type { Init } from '../../../../src/api/proto-io.ts';
+import { errors } from '../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { registerServices } from '../../../../src/server/services/services.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { InProcessChannel } from '../../../../src/wire/in-process.ts';
+import { TestClock } from '../../../conformance/wire/raw.ts';
+import { LoneMember, noAuth, Opened, Services, until, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+
+type Stream = Opened<WatchRequest, WatchResponse>;
+let services: Services;
+let w: Stream;
+beforeEach(() => {
+  services = new Services();
+  w = services.stream(Watch.watch);
+});
+
+/** Sends a request, and gives the next message. */
+async function ask(request: Init<WatchRequest>, of: Stream = w): Promise<WatchResponse> {
+  const before = of.got.length;
+  of.stream.send(request);
+  await until(() => of.got.length > before);
+  return of.got[before]!;
+}
+const create = (key: string, more: object = {}) => ask({ createRequest: { key: utf8(key), ...more } });
+const events = (m: WatchResponse | undefined): string[] =>
+  (m?.events ?? []).map(
+    (e) => `${e.type === 1 ? 'delete' : 'put'} ${latin1(e.kv!.key)}${e.prevKv === undefined ? '' : ` was ${latin1(e.prevKv.value)}`}`,
+  );
+/** What is told of a change: so many events, each with its watcher. */
+async function eventsOf(change: () => void, count: number): Promise<string[]> {
+  const before = w.got.length;
+  change();
+  await until(() => w.got.slice(before).flatMap(events).length >= count);
+  return w.got.slice(before).flatMap((m) => events(m).map((e) => `${m.watchId}: ${e}`));
+}
+function write(change: (txn: ReturnType<typeof services.member.kv.write>) => void): void {
+  const txn = services.member.kv.write();
+  change(txn);
+  txn.end();
+}
+
+describe('a watcher', () => {
+  it('is told its id and the revision, and sees what it asked for alone', async () => {
+    expect(await create('a')).toMatchObject({ watchId: 0, created: true, canceled: false, header: { revision: 1 } });
+    expect((await create('a', { rangeEnd: utf8('c'), filters: [0] })).watchId).toBe(1);
+    expect((await create('a', { rangeEnd: utf8('c'), filters: [1], prevKv: true })).watchId).toBe(2);
+    expect((await create('b', { rangeEnd: Buffer.of(0) })).watchId).toBe(3);
+    expect((await create('', { rangeEnd: utf8('b') })).watchId).toBe(4);
+    write((txn) => txn.put(utf8('a'), utf8('1'), 0n));
+    await until(() => w.got.flatMap(events).length === 3);
+    const seen = await eventsOf(
+      () =>
+        write((txn) => {
+          txn.put(utf8('b'), utf8('2'), 0n);
+          txn.deleteRange({ key: utf8('a'), end: undefined });
+        }),
+      5,
+    );
+    expect(seen.sort()).toEqual(['0: delete a', '1: delete a', '2: put b', '3: put b', '4: delete a']);
+    const again = await eventsOf(() => write((txn) => txn.put(utf8('b'), utf8('3'), 0n)), 2);
+    expect(again.sort()).toEqual(['2: put b was 2', '3: put b']);
+  });
+
+  it('begins at the revision that it names', async () => {
+    for (const value of ['1', '2', '3']) await services.put('a', value);
+    await create('a', { startRevision: 3 });
+    await until(() => w.got.flatMap((m) => m.events).length === 2);
+    expect(w.got.flatMap((m) => m.events.map((e) => e.kv?.modRevision))).toEqual([3, 4]);
+  });
+
+  it('keeps the id that it chose; one that is taken is refused, one that was cancelled is free', async () => {
+    for (const watchId of [7, -7]) {
+      expect((await create('a', { watchId })).watchId).toBe(watchId);
+      expect(await create('a', { watchId })).toMatchObject({
+        watchId: -1,
+        created: true,
+        canceled: true,
+        cancelReason: expect.stringContaining('duplicate'),
+      });
+      expect(await ask({ cancelRequest: { watchId } })).toMatchObject({ watchId, canceled: true, created: false, header: { revision: 1 } });
+      expect(await create('a', { watchId })).toMatchObject({ watchId, created: true, canceled: false });
+    }
+    // An id that nobody has is not answered.
+    w.stream.send({ cancelRequest: { watchId: 99 } });
+    w.stream.send({ cancelRequest: { watchId: -99 } });
+    expect((await create('b')).watchId).toBe(0);
+  });
+
+  it('ends when its history is gone: the answer names the compacted revision, and none of its own', async () => {
+    for (const value of ['1', '2', '3']) await services.put('a', value);
+    services.member.kv.compact(4, () => {});
+    for (const watchId of [3, -3]) {
+      await create('a', { startRevision: 2, watchId });
+      await until(() => w.got.at(-1)?.canceled === true);
+      expect(w.got.at(-1)).toMatchObject({ watchId, canceled: true, compactRevision: 4, header: { revision: 0 } });
+    }
+  });
+});
+
+it('a large change comes in fragments to who takes them, to others whole', async () => {
+  services = new Services({ config: { maxRequestBytes: 1000 } });
+  w = services.stream(Watch.watch);
+  await create('a', { rangeEnd: utf8('c'), fragment: true });
+  await create('a', { rangeEnd: utf8('c') });
+  write((txn) => {
+    for (const key of ['a', 'b']) txn.put(utf8(key), new Uint8Array(300_000), 0n);
+  });
+  await until(() => w.got.flatMap((m) => m.events).length === 4);
+  const told = w.got.slice(2).map((m) => [m.watchId, m.events.length, m.fragment]);
+  expect(told.sort()).toEqual([
+    [0, 1, false],
+    [0, 1, true],
+    [1, 2, false],
+  ]);
+});
+
+it.each([true, false])('very many events of one change come before what follows, to a client that reads: %s', async (reads) => {
+  await create('k', { rangeEnd: utf8('l') });
+  if (!reads) w.stream.pause();
+  write((txn) => {
+    for (let i = 0; i < 1100; i++) txn.put(utf8(`k${i}`), new Uint8Array(100), 0n);
+  });
+  write((txn) => txn.put(utf8('k'), utf8('later'), 0n));
+  w.stream.send({ createRequest: { key: utf8('x') } });
+  if (reads) await until(() => w.got.length > 1);
+  // Long enough for all that goes on without the client.
+  else for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+  expect(w.got.length > 1).toBe(reads);
+  w.stream.resume();
+  await until(() => w.got.length === 4);
+  // The answer for another watcher may come before them.
+  const told = w.got.slice(1).filter((m) => !m.created);
+  expect(told.map((m) => m.events.length)).toEqual([1100, 1]);
+  expect(events(told[1]!)).toEqual(['put k']);
+  write((txn) => txn.put(utf8('k'), utf8('last'), 0n));
+  await until(() => w.got.length === 5);
+  w.stream.cancel();
+  await until(() => services.member.kv.watchers.watcherCount === 0);
+});
+
+it('how long messages take is told by their kind', async () => {
+  const told: string[] = [];
+  /** Between nothing and what the few looks at the clock take. */
+  const sound = (seconds: number): string => (seconds > 0 && seconds < 1 ? '' : ` ${seconds} s`);
+  const kind = (name: string) => ({ observe: (seconds: number) => told.push(name + sound(seconds)) });
+  const watchTimes = {
+    control: kind('control'),
+    progress: kind('progress'),
+    delivered: (events: number, ms: number) => told.push(`${events} events${sound(ms / 1000)}`),
+  };
+  class Passing extends TestClock {
+    override mono(): number {
+      return ++this.now;
+    }
+  }
+  const clock = new Passing();
+  const member = new LoneMember({ clock, config: { watchProgressNotifyMs: 10_000 } });
+  const table = new HandlerTable();
+  registerServices(table, member, { snapshots: new ZeroSnapshot(0), watchTimes: watchTimes as never });
+  const stream = new InProcessChannel({ table, clock }).stream(Watch.watch);
+  const got: WatchResponse[] = [];
+  stream.onMessage = (m) => got.push(m);
+  stream.send({ createRequest: { key: utf8('a'), progressNotify: true } });
+  await until(() => got.length === 1);
+  clock.advance(11_000);
+  await until(() => got.length === 2);
+  const txn = member.kv.write();
+  txn.put(utf8('a'), utf8('1'), 0n);
+  txn.end();
+  await until(() => got.length === 3);
+  const later = member.kv.write();
+  later.put(utf8('a'), utf8('2'), 0n);
+  later.end();
+  await until(() => got.length === 4);
+  member.kv.compact(3, () => {});
+  stream.send({ createRequest: { key: utf8('a'), startRevision: 1 } });
+  await until(() => got.at(-1)?.compactRevision === 3);
+  expect(told).toEqual(['control', 'progress', '1 events', '1 events', 'control', 'control']);
+});
+
+describe('a watch id below zero', () => {
+  it('cancels no watcher that has another id', async () => {
+    await create('a', { watchId: -7 });
+    w.stream.send({ cancelRequest: { watchId: -2 } });
+    expect((await create('b')).created).toBe(true);
+    expect(await eventsOf(() => write((txn) => txn.put(utf8('a'), utf8('1'), 0n)), 1)).toEqual(['-7: put a']);
+  });
+
+  it('stays in use after a compaction until it is cancelled, and then progress is answered again', async () => {
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    await new Promise((resolve) => services.member.kv.compact(3, resolve));
+    await create('a');
+    await create('a', { watchId: -7, startRevision: 1 });
+    await until(() => w.got.some((m) => m.watchId === -7 && m.compactRevision === 3));
+    expect((await create('a', { watchId: -7 })).cancelReason).toContain('duplicate');
+    expect(await ask({ cancelRequest: { watchId: -7 } })).toMatchObject({ watchId: -7, canceled: true });
+    expect(await ask({ progressRequest: {} })).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(await create('a', { watchId: -7 })).toMatchObject({ watchId: -7, canceled: false });
+  });
+});
+
+describe('refused', () => {
+  const refused = (cancelReason: string) => ({ watchId: -1, created: true, canceled: true, cancelReason, header: { revision: 1 } });
+
+  it('is a range without keys, and a revision below zero', async () => {
+    for (const end of ['a', 'b']) expect(await create('b', { rangeEnd: utf8(end) })).toMatchObject(refused('mvcc: watcher range is empty'));
+    expect(await create('b', { startRevision: -1 })).toMatchObject(refused(errors.compacted.message));
+    expect(services.member.kv.watchers.watcherCount).toBe(0);
+  });
+
+  it('is what its sender may not read', async () => {
+    const info = { username: 'ann', revision: 1 };
+    services = new Services({
+      auth: { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkRange: () => errors.permissionDenied },
+    });
+    w = services.stream(Watch.watch);
+    const answer = await create('a');
+    expect(answer).toMatchObject({ watchId: -1, created: true, canceled: true });
+    expect(answer.cancelReason).toContain(errors.permissionDenied.message);
+    expect(w.end).toBeUndefined();
+  });
+
+  it.each([
+    [{ watchersPerStreamMax: 2, watchersMax: 9 }, [true, true, false, true]],
+    [{ watchersPerStreamMax: 9, watchersMax: 2 }, [true, true, false, false]],
+  ])('are more watchers than there may be: %o', async (most, wanted) => {
+    const member = new LoneMember();
+    const table = new HandlerTable();
+    registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
+    const channel = new InProcessChannel({ table, clock: member.clock });
+    const got: WatchResponse[] = [];
+    const streams = [0, 1].map(() => channel.stream(Watch.watch));
+    for (const s of streams) s.onMessage = (m) => got.push(m);
+    for (const s of [0, 0, 0, 1]) {
+      const before = got.length;
+      streams[s]?.send({ createRequest: { key: utf8('a') } });
+      await until(() => got.length > before);
+    }
+    expect(got.map((m) => !m.canceled)).toEqual(wanted);
+    expect(got[2]?.cancelReason).toBe('etcdserver: too many watchers');
+  });
+
+  it.each([
+    { watchersPerStreamMax: 2, watchersMax: 9 },
+    { watchersPerStreamMax: 9, watchersMax: 2 },
+  ])('are more watchers than there may be, with those that a compaction ended: %o', async (most) => {
+    const { member } = services;
+    const table = new HandlerTable();
+    registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
+    const channel = new InProcessChannel({ table, clock: member.clock });
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    await new Promise((resolve) => member.kv.compact(3, resolve));
+    // The second stream gets the room that the first one had.
+    for (let streams = 0; streams < 2; streams++) {
+      w = new Opened(channel.stream(Watch.watch));
+      for (const watchId of [7, -7]) {
+        await create('a', { watchId, startRevision: 1 });
+        await until(() => w.got.some((m) => m.watchId === watchId && m.compactRevision === 3));
+      }
+      expect((await create('a')).cancelReason).toBe('etcdserver: too many watchers');
+      await ask({ cancelRequest: { watchId: -7 } });
+      expect((await create('a')).canceled).toBe(false);
+      w.stream.cancel();
+      await until(() => member.kv.watchers.streamCount === 1);
+    }
+  });
+});
+
+describe('progress', () => {
+  it('is told on request when there are watchers and all are up to date', async () => {
+    w.stream.send({ progressRequest: {} });
+    expect((await create('a')).created).toBe(true);
+    expect(await ask({ progressRequest: {} })).toMatchObject({
+      watchId: -1,
+      created: false,
+      canceled: false,
+      events: [],
+      header: { revision: 1 },
+    });
+    // One that waits for a revision to come has not got that far.
+    await create('a', { startRevision: 9 });
+    w.stream.send({ progressRequest: {} });
+    expect((await create('a')).created).toBe(true);
+  });
+
+  it('includes every write before the request, also while thousands of watchers are told', async () => {
+    const { watchers } = services.member.kv;
+    const crowd = watchers.open(() => true);
+    const options = { key: utf8('a'), end: undefined, startRev: 0, filterPut: false, filterDelete: false, prevKv: false };
+    for (let i = 0; i < 50_000; i++) crowd.watch(options, 0);
+    const idle = services.stream(Watch.watch);
+    await ask({ createRequest: { key: utf8('b') } }, idle);
+    await create('a');
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    for (const { stream } of [w, idle]) stream.send({ progressRequest: {} });
+    await until(() => [w, idle].every(({ got }) => got.some((m) => m.watchId === -1)));
+    expect(idle.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(w.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(w.got.flatMap(events)).toEqual(['put a', 'put a']);
+  });
+
+  it('is told to who wants it, when it saw nothing for an interval', async () => {
+    const clock = new TestClock();
+    services = new Services({ clock, config: { watchProgressNotifyMs: 10_000 } });
+    w = services.stream(Watch.watch);
+    const timers = clock.timers.size;
+    await create('a', { progressNotify: true });
+    await create('b', { progressNotify: true });
+    await create('c', { fragment: true });
+    expect(clock.timers.size).toBe(timers + 1);
+    const told = async (ms: number): Promise<number[]> => {
+      const before = w.got.length;
+      clock.advance(ms);
+      await new Promise((resolve) => setImmediate(resolve));
+      return w.got.slice(before).map((m) => m.watchId);
+    };
+    expect(await told(9999)).toEqual([]);
+    // Streams are spread over a tenth of the interval.
+    expect(await told(1001)).toEqual([0, 1]);
+    write((txn) => txn.put(utf8('a'), utf8('1'), 0n));
+    await until(() => w.got.at(-1)?.events.length === 1);
+    expect(await told(11_000)).toEqual([1]);
+    expect(await told(11_000)).toEqual([0, 1]);
+    w.stream.cancel();
+    expect(clock.timers.size).toBe(timers);
+  });
+});

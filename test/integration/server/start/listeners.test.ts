@@ -1,0 +1,178 @@
+// Ports that a member takes before it touches any data, and how many clients they let in.
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import type { ServerConfig } from '../../../../src/server/config/config.ts';
+import type { ProcessFigures } from '../../../../src/server/observe/server-metrics.ts';
+import type { ServerOptions } from '../../../../src/server/server.ts';
+import { openPeerDoor, openPeerTls, openTls, reservePorts, wireLimits } from '../../../../src/server/start/listeners.ts';
+import type { Undo } from '../../../../src/server/start/undo.ts';
+import { defaultWireLimits } from '../../../../src/wire/limits.ts';
+import { TestClock } from '../../../conformance/wire/raw.ts';
+import { configOf as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
+
+const undo: Undo = [];
+const others: Server[] = [];
+afterEach(async () => {
+  for (const step of undo.splice(0).reverse()) await step();
+  for (const server of others.splice(0)) server.close();
+});
+
+const base = parsedConfig();
+/** Listens on nothing else. */
+const configOf = (changes: Partial<ServerConfig>): ServerConfig => ({
+  ...base,
+  listenPeerUrls: [],
+  listenClientUrls: [],
+  listenClientHttpUrls: [],
+  listenMetricsUrls: [],
+  listenConsoleUrls: [],
+  ...changes,
+});
+
+/** A port that somebody else holds. */
+async function takenPort(): Promise<number> {
+  const server = createServer();
+  others.push(server);
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  return (server.address() as AddressInfo).port;
+}
+
+describe('the ports of a configuration', () => {
+  it('are taken for each of its lists', async () => {
+    const url = 'http://127.0.0.1:0';
+    const lists = ['listenPeerUrls', 'listenClientUrls', 'listenClientHttpUrls', 'listenMetricsUrls', 'listenConsoleUrls'];
+    const ports = await reservePorts(configOf(Object.fromEntries(lists.map((list) => [list, [url]]))), silentLog, undo);
+    const numbers = Object.values(ports).flatMap((list: readonly { readonly number: number }[]) => list.map((port) => port.number));
+    expect(new Set(numbers).size).toBe(5);
+    expect(numbers).not.toContain(0);
+    expect(undo).toHaveLength(5);
+  });
+
+  it('let as many clients wait as the descriptors allow', async () => {
+    const config = configOf({ listenClientUrls: ['http://127.0.0.1:0'], listenMetricsUrls: ['http://127.0.0.1:0'] });
+    const [port] = (await reservePorts(config, silentLog, undo, { maxFds: () => 40 } as ProcessFigures)).client;
+    let closed = 0;
+    await new Promise<void>((resolve) => {
+      for (let i = 0; i < 25; i++)
+        connect(port?.number ?? 0, '127.0.0.1')
+          .on('error', () => undefined)
+          .on('close', () => ++closed === 5 && resolve());
+    });
+    let waited = 0;
+    port?.serve((socket) => {
+      waited++;
+      socket.destroy();
+    });
+    expect(waited).toBe(20);
+  });
+
+  it('one that is in use is told, and those taken before are given back', async () => {
+    const taken = await takenPort();
+    const config = configOf({ listenClientUrls: ['http://127.0.0.1:0', `http://127.0.0.1:${taken}`] });
+    await expect(reservePorts(config, silentLog, undo)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+    expect(undo).toHaveLength(1);
+  });
+
+  it('the same address for TLS and plain text is one port', async () => {
+    const server = createServer();
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const { port } = server.address() as AddressInfo;
+    await new Promise((resolve) => server.close(resolve));
+    const at = `127.0.0.1:${port}`;
+    const { client } = await reservePorts(
+      configOf({ listenClientUrls: [`http://${at}`, `https://${at}`, `http://${at}`] }),
+      silentLog,
+      undo,
+    );
+    expect(client.map((p) => [p.url, p.plainToo])).toEqual([[`https://${at}`, true]]);
+    // Two that the system picks are two.
+    const picked = await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0', 'https://127.0.0.1:0'] }), silentLog, undo);
+    expect(picked.client.map((p) => p.plainToo)).toEqual([false, false]);
+  });
+});
+
+describe('the ports for peers', () => {
+  /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
+  async function answered(descriptors: number, count: number, before?: (client: number) => Promise<void>): Promise<number[]> {
+    const config = configOf({ listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'], listenClientUrls: ['http://127.0.0.1:0'] });
+    const options = { config, clock: new TestClock(), log: silentLog, figures: { maxFds: () => descriptors } };
+    const serve = await openPeerDoor(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
+    const counts = [];
+    const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessFigures);
+    await before?.(ports.client[0]?.number ?? 0);
+    for (const port of ports.peer) {
+      undo.push(serve(port));
+      const ask = (): Promise<boolean> =>
+        new Promise((resolve) => {
+          const socket = connect(port.number, '127.0.0.1');
+          socket.on('data', () => resolve(true)).on('close', () => resolve(false));
+          socket.on('error', () => socket.destroy()).write('GET / HTTP/1.1\r\nHost: peer\r\n\r\n');
+        });
+      counts.push((await Promise.all(Array.from({ length: count }, ask))).filter(Boolean).length);
+    }
+    return counts;
+  }
+
+  it('leave descriptors to the log, but each takes 64 connections', async () => {
+    expect(await answered(288, 90)).toEqual([80, 64]);
+  });
+
+  it('count together with the clients that wait for the member to be ready', async () => {
+    const fill = (port: number): Promise<void> =>
+      new Promise((resolve) => {
+        for (let i = 0; i < 81; i++)
+          connect(port, '127.0.0.1')
+            .on('error', () => undefined)
+            .on('close', () => resolve());
+      });
+    expect(await answered(288, 90, fill)).toEqual([64, 64]);
+  });
+
+  it('take more where descriptors are plenty', async () => {
+    expect(await answered(1 << 20, 90)).toEqual([90, 90]);
+  });
+});
+
+it('certificates are opened only where something is served by TLS', async () => {
+  const plain = 'http://127.0.0.1:1';
+  expect(await openTls(configOf({ listenClientUrls: [plain], listenMetricsUrls: [plain] }), silentLog)).toBeUndefined();
+  expect(await openPeerTls(configOf({ listenPeerUrls: [plain] }), silentLog)).toBeUndefined();
+  const clientTls = { ...base.clientTls, certFile: '/none', keyFile: '/none' };
+  for (const list of ['listenClientUrls', 'listenClientHttpUrls', 'listenMetricsUrls', 'listenConsoleUrls'])
+    await expect(openTls(configOf({ [list]: [plain, 'https://127.0.0.1:2'], clientTls }), silentLog)).rejects.toThrow('/none');
+  for (const given of [{ certFile: '/none' }, { keyFile: '/none' }])
+    await expect(openPeerTls(configOf({ peerTls: { ...base.peerTls, ...given } }), silentLog)).rejects.toThrow();
+});
+
+describe('what clients may ask for', () => {
+  const limits = (...args: readonly string[]): ReturnType<typeof wireLimits> => wireLimits(parsedConfig(args));
+
+  it('is 512 KiB more than a request may have, for all that is around it', () => {
+    expect(limits('--max-request-bytes=1000')).toMatchObject({ recvMessageBytesMax: 525_288 });
+  });
+
+  it('are streams without number for etcd, and a bounded number of them here until somebody asks for another', () => {
+    const { concurrentStreamsMax, streamsMax } = defaultWireLimits;
+    expect(limits()).toMatchObject({ concurrentStreamsMax, streamsMax });
+    expect(limits('--max-concurrent-streams=0')).toMatchObject({ concurrentStreamsMax, streamsMax });
+    expect(limits('--max-concurrent-streams=7')).toMatchObject({ concurrentStreamsMax: 7, streamsMax });
+    const many = streamsMax + 1;
+    expect(limits(`--max-concurrent-streams=${many}`)).toMatchObject({ concurrentStreamsMax: many, streamsMax: many });
+  });
+
+  it.each([
+    [[], 7_200_000, 20_000],
+    [['--grpc-keepalive-interval=1ms', '--grpc-keepalive-timeout=2ms'], 1, 2],
+    // Off.
+    [['--grpc-keepalive-interval=0', '--grpc-keepalive-timeout=0'], Infinity, Infinity],
+  ])('pings with %j: one every %d ms, answered within %d', (args, keepaliveIntervalMs, keepaliveTimeoutMs) => {
+    expect(limits(...args)).toMatchObject({ keepaliveIntervalMs, keepaliveTimeoutMs });
+  });
+
+  it('is bounded by the descriptors that the process has', () => {
+    const figures = { maxFds: () => 1024 } as ProcessFigures;
+    expect(wireLimits(parsedConfig(), figures).connectionsMax).toBe(874);
+    expect(limits().connectionsMax).toBe(defaultWireLimits.connectionsMax);
+  });
+});

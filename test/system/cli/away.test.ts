@@ -1,0 +1,149 @@
+// Members that restart, lose their leader, or let nobody in: what goes on, what ends, and what is said about it.
+import { spawn } from 'node:child_process';
+import { symlinkSync } from 'node:fs';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { connect, rpc } from '../../../src/client/index.ts';
+import { Authority } from '../../support/certificates.ts';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { freePorts, MemberProcess, oneMember, program, run, scratch, until } from '../../support/member.ts';
+
+const place = scratch();
+
+/** A watch in the background, with what it has said. */
+function watching(
+  endpoint: string,
+  words: readonly string[],
+): { readonly said: () => string; write(line: string): void; kill(): void; end: Promise<number | null> } {
+  const child = spawn(process.execPath, [program, 'watch', ...words], {
+    env: { ...process.env, ETCDCTL_ENDPOINTS: endpoint },
+    stdio: 'pipe',
+  });
+  let text = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (d: Buffer) => (text += d.toString()));
+  return {
+    said: () => text,
+    write: (line) => void child.stdin.write(`${line}\n`),
+    kill: () => void child.kill('SIGKILL'),
+    end: new Promise((resolve) => child.once('close', resolve)),
+  };
+}
+
+describe('a watch', { timeout: 120_000 }, () => {
+  it('with a user goes on after a restart, and new ones begin when the token has expired', async () => {
+    const member = await oneMember({ args: ['--auth-token-ttl', '1', '--bcrypt-cost', '4'] });
+    const admin = connect(member.endpoint);
+    await admin.call(rpc.Auth.userAdd, { name: 'root', password: 'pw' });
+    await admin.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    await admin.call(rpc.Auth.authEnable, {});
+    admin.close();
+    const watch = watching(member.endpoint, ['-i', '--user', 'root:pw']);
+    const put = async (key: string): Promise<void> => {
+      const { code, stderr } = await run(process.execPath, [program, 'put', key, 'v'], {
+        env: { ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_USER: 'root:pw' },
+      });
+      expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+    };
+    const told = async (key: string): Promise<void> => {
+      // A watch begins some time after its line was read.
+      await until(`the watch to tell of ${key}`, async () => {
+        await put(key);
+        return watch.said().includes(`\n${key}\n`);
+      });
+    };
+    watch.write('watch a');
+    await told('a');
+    await member.stop();
+    await member.start();
+    const before = watch.said().length;
+    await until('the watch to go on', async () => {
+      await put('a');
+      return watch.said().length > before;
+    });
+    // Longer than a token lives, and than the server's sweep for old ones.
+    await new Promise((resolve) => setTimeout(resolve, 2500));
+    watch.write('watch b');
+    await told('b');
+    expect(watch.said()).not.toContain('cancel');
+    watch.kill();
+    await watch.end;
+    await member.remove();
+  });
+
+  it('ends when its member has lost the leader', async () => {
+    const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+    try {
+      await cluster.client(cluster.member(0)).put('a', '1');
+      const watch = watching(cluster.member(0).endpoint, ['a', '--rev=1']);
+      await until('the watch to be there', () => watch.said().includes('PUT'));
+      await Promise.all([1, 2].map((i) => cluster.member(i).stop('SIGKILL')));
+      expect(await watch.end).toBe(5);
+      expect(watch.said()).toContain('no leader');
+    } finally {
+      await cluster.remove();
+    }
+  });
+});
+
+describe('who cannot be reached', { timeout: 60_000 }, () => {
+  it('is told off a terminal too, with the reason', async () => {
+    const etcdctl = join(place.dir, 'etcdctl');
+    symlinkSync(program, etcdctl);
+    const [port = 0] = await freePorts(1);
+    const env = { ETCDCTL_ENDPOINTS: `127.0.0.1:${port}`, ETCDCTL_COMMAND_TIMEOUT: '1s' };
+    const own = await run(process.execPath, [program, 'get', 'a'], { env });
+    expect(own).toEqual({
+      code: 1,
+      stdout: '',
+      stderr: `Error: context deadline exceeded\nhint: nobody listens at 127.0.0.1:${port}: is the member running, and is this its client port?\n`,
+    });
+    const theirs = await run(etcdctl, ['get', 'a'], { env });
+    expect(theirs.code).toBe(1);
+    expect(theirs.stderr).toContain('ECONNREFUSED');
+    expect(theirs.stderr).toMatch(/\nError: context deadline exceeded\n$|^Error: context deadline exceeded\n/m);
+    const unknown = await run(process.execPath, [program, 'get', 'a'], { env: { ...env, ETCDCTL_ENDPOINTS: 'nobody.invalid:2379' } });
+    expect(unknown.stderr).toContain('hint: the name in nobody.invalid:2379 is not known to DNS');
+  });
+
+  it.each([
+    ['TLS, where none is spoken', 'https', (socket: Socket) => socket.end(), 'does not speak TLS'],
+    ['another protocol', 'http', (socket: Socket) => socket.write('SSH-2.0-x\r\n'), 'does not speak HTTP/2'],
+    ['silence', 'http', () => undefined, 'no answer from'],
+  ])('%s', async (_name, scheme, answer, hint) => {
+    const server = createServer((socket) => {
+      socket.on('error', () => undefined).once('data', () => answer(socket));
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const endpoint = `${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const { code, stderr } = await run(process.execPath, [program, 'get', 'a'], {
+      env: { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_COMMAND_TIMEOUT: '2s' },
+    });
+    expect({ code, says: stderr.includes(hint), stderr }).toEqual({ code: 1, says: true, stderr });
+    server.close();
+  });
+
+  it('the authorities of the machine are believed, as SSL_CERT_FILE names them', async () => {
+    const authority = new Authority(join(place.dir, 'pki'));
+    const { cert, key } = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
+    const [clientPort = 0, peerPort = 0] = await freePorts(2);
+    const url = `https://127.0.0.1:${clientPort}`;
+    const member = new MemberProcess({
+      dataDir: join(place.dir, 'secure'),
+      clientPort,
+      peerPort,
+      args: ['--listen-client-urls', url, '--advertise-client-urls', url, '--cert-file', cert, '--key-file', key],
+    });
+    member.spawn();
+    try {
+      const put = (env: Record<string, string | undefined>): ReturnType<typeof run> =>
+        run(process.execPath, [program, 'put', 'a', '1'], { env: { ETCDCTL_ENDPOINTS: url, ETCDCTL_COMMAND_TIMEOUT: '3s', ...env } });
+      await until('the member to serve', async () => (await put({ SSL_CERT_FILE: authority.ca })).code === 0);
+      const stranger = await put({ SSL_CERT_FILE: undefined });
+      expect(stranger.code).toBe(1);
+      expect(stranger.stderr).toContain('is not signed by a known CA');
+    } finally {
+      await member.stop('SIGKILL');
+    }
+  });
+});

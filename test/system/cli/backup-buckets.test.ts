@@ -1,0 +1,61 @@
+// `backup` to buckets of several services: versitygw gives names as they are, moto encodes them, and a stand-in lets nobody remove anything.
+import { beforeAll, expect, it } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
+import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
+import { errorOf, S3Service } from '../../support/s3-service.ts';
+import { motoServer, s3Server, variables } from '../../support/s3.ts';
+
+const place = scratch();
+let member: MemberProcess & { remove(): Promise<void> };
+
+beforeAll(async () => {
+  member = await oneMember();
+  const client = connect({ endpoints: [member.endpoint] });
+  // More than one part.
+  for (let i = 0; i < 20; i++) await client.put(`k${i}`, Buffer.alloc(1_000_000, i));
+  client.close();
+});
+
+const backup = (env: Readonly<Record<string, string>>, ...words: string[]): Promise<Ran> =>
+  run(process.execPath, [program, 'backup', ...words], {
+    cwd: place.dir,
+    env: { ...env, ETCDCTL_ENDPOINTS: member.endpoint },
+    timeoutMs: 60_000,
+  });
+
+const services = { versitygw: () => s3Server(place.dir), moto: motoServer };
+const programs = { versitygw: 'versitygw', moto: 'moto_server' };
+
+it.each(['versitygw', 'moto'] as const)('%s lists what was made below any prefix', { timeout: 120_000 }, async (kind) => {
+  if (reference(programs[kind]) === undefined) return;
+  const server = await services[kind]();
+  const env = server?.env ?? {};
+  const at = `s3://bucket/r&d o'b/100% "é"<+`;
+  try {
+    const first = await backup(env, 'run', `--to=${at}`);
+    expect(first, first.stderr).toMatchObject({ code: 0 });
+    const second = await backup(env, 'run', `--to=${at}`, '--keep=1h');
+    expect(second, second.stderr).toMatchObject({ code: 0, stderr: 'removed 1 old backup\n' });
+    expect(await backup(env, 'list', `--from=${at}`)).toMatchObject({ code: 0, stdout: second.stdout });
+    expect(await backup(env, 'verify', `--from=${at}`)).toMatchObject({ code: 0, stdout: `${second.stdout.split(',')[0]}: sound\n` });
+  } finally {
+    await server?.remove();
+  }
+});
+
+it('needs no right to remove', { timeout: 60_000 }, async () => {
+  const service = new S3Service();
+  await service.listen();
+  service.instead = ({ method }) => (method === 'DELETE' ? { status: 403, body: errorOf('AccessDenied') } : undefined);
+  const env = variables(service.endpoint, { id: 'a', secret: 'b' });
+  try {
+    // The stand-in's files are old, so the second run takes the first one's `.run` for dead.
+    for (let i = 0; i < 2; i++) {
+      const made = await backup(env, 'run', '--to=s3://bkt/x', '--silence=5s');
+      expect(made, made.stderr).toMatchObject({ code: 0 });
+    }
+    expect((await backup(env, 'list', '--from=s3://bkt/x')).stdout.split('\n')).toHaveLength(3);
+  } finally {
+    await service.close();
+  }
+});

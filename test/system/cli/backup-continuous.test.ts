@@ -1,0 +1,561 @@
+// `backup run --continuous`: random transactions before members of ours and of etcd, while the backup is killed and the member too. Any moment is restored with
+// the hash that the cluster had. TSETCD_PAST_STEPS=3000 takes more transactions, TSETCD_SEED other ones.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import type { RequestOp } from '../../../src/api/gen/etcdserverpb.ts';
+import { KV, Maintenance } from '../../../src/api/gen/methods.ts';
+import type { Init } from '../../../src/api/proto-io.ts';
+import { type Client, connect } from '../../../src/client/index.ts';
+import type { LineState } from '../../../src/commands/backup/continuous/line-state.ts';
+import { parsePiece, parsePieceName, pieceBytes, type PieceName, pieceName } from '../../../src/commands/backup/continuous/piece.ts';
+import * as signals from '../../../src/commands/process/signals.ts';
+import { hashKv, realTool } from '../../../src/commands/util/offline.ts';
+import { Authority } from '../../support/certificates.ts';
+import { commandLine } from '../../support/command-line.ts';
+import { freePorts, MemberProcess, oneMember, program, reference, run, scratch, until } from '../../support/member.ts';
+import { random } from '../../support/random.ts';
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const steps = Number(process.env['TSETCD_PAST_STEPS'] ?? 200);
+const seed = Number(process.env['TSETCD_SEED'] ?? 1);
+const moments = Number(process.env['TSETCD_PAST_MOMENTS'] ?? Math.max(6, steps / 50));
+
+/** A run that goes on until it is ended. */
+class Following {
+  readonly child: ChildProcess;
+  told = '';
+  readonly #ended: Promise<number | null>;
+
+  /** @param to  the endpoint, or how to reach it over TLS */
+  constructor(dir: string, to: string | NodeJS.ProcessEnv, ...flags: string[]) {
+    const where = typeof to === 'string' ? { ETCDCTL_ENDPOINTS: to } : to;
+    const env = { ...process.env, ...where, NO_COLOR: '1', TMPDIR: dir };
+    this.child = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous', ...flags], { cwd: dir, env });
+    for (const stream of [this.child.stdout, this.child.stderr]) stream?.on('data', (d: Buffer) => (this.told += d.toString()));
+    this.#ended = new Promise((resolve) => this.child.once('close', resolve));
+  }
+
+  async ready(how = /^(following|going on with) every change/m): Promise<this> {
+    await until(`the backup to say ${how}`, () => how.test(this.told));
+    return this;
+  }
+
+  async end(signal: NodeJS.Signals): Promise<number | null> {
+    this.child.kill(signal);
+    return this.#ended;
+  }
+}
+
+describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 2000 }, (kind) => {
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  const place = scratch();
+  const authority = new Authority(join(place.dir, 'ca'));
+  let secure: NodeJS.ProcessEnv;
+  let restored = 0;
+  let followed = 0;
+
+  beforeAll(async () => {
+    const [clientPort = 0, tlsPort = 0] = await freePorts(2);
+    const { cert, key } = authority.issue('member', { san: 'IP:127.0.0.1' });
+    const urls = `http://127.0.0.1:${clientPort},https://127.0.0.1:${tlsPort}`;
+    const args = ['--listen-client-urls', urls, '--advertise-client-urls', urls, '--cert-file', cert, '--key-file', key];
+    member = await oneMember({ kind, clientPort, args });
+    client = connect({ endpoints: [member.endpoint] });
+    secure = { ETCDCTL_ENDPOINTS: `https://127.0.0.1:${tlsPort}`, ETCDCTL_CACERT: authority.ca };
+  });
+  afterAll(() => client.close());
+
+  /** Follows the member over TLS every other time. */
+  const follow = (...flags: string[]): Promise<Following> =>
+    new Following(place.dir, followed++ % 2 === 0 ? secure : member.endpoint, ...flags).ready();
+
+  /** Restores a moment, and returns the hash of what came of it. */
+  async function hashOf(...flags: string[]): Promise<{ readonly hash: number; readonly revision: number }> {
+    const dataDir = join(place.dir, `restored-${++restored}`);
+    const made = await commandLine(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], { cwd: place.dir });
+    expect(made.code, made.stderr).toBe(0);
+    const { hash, hashRevision } = await hashKv(realTool(0), dataDir, 0);
+    return { hash, revision: hashRevision };
+  }
+
+  const revisionNow = async (): Promise<number> => (await client.get('x')).header.revision;
+
+  it('restores any moment with the hash that it had', async () => {
+    const next = random(seed);
+    const below = (n: number): number => Math.floor(next() * n);
+    const leases: bigint[] = [];
+    const put = (): Init<RequestOp> => ({
+      requestPut: {
+        key: Buffer.from(`put/${below(20)}`),
+        value: Buffer.alloc(below(300), below(256)),
+        lease: below(4) === 0 ? (leases[below(leases.length)] ?? 0n) : 0n,
+      },
+    });
+    /** Keys that are written and deleted in one transaction differ, unless these are in two branches: the server wants that. */
+    const transaction = (): Init<RequestOp>[] => {
+      const puts = new Map(Array.from({ length: below(6) }, put).map((op) => [String(op.requestPut?.key), op]));
+      const from = below(12);
+      const removed = { requestDeleteRange: { key: Buffer.from(`gone/${from}`), rangeEnd: Buffer.from(`gone/${from + below(3)}z`) } };
+      const made = { requestPut: { key: Buffer.from(`gone/${below(20)}`), value: Buffer.from('x') } };
+      if (below(8) === 0)
+        return [{ requestTxn: { success: [made] } }, { requestTxn: { success: [{ requestDeleteRange: made.requestPut }] } }];
+      const last = below(2) === 0 ? removed : made;
+      return below(4) === 0 ? [{ requestTxn: { success: [...puts.values()] } }, last] : [last, ...puts.values()];
+    };
+    const step = async (): Promise<void> => {
+      if (below(20) === 0) leases.push((await client.grantLease(1000 + leases.length)).ID);
+      if (below(40) === 0 && leases.length > 1) await client.revokeLease(leases.shift() as bigint);
+      await client.call(KV.txn, { success: transaction() });
+    };
+    for (let i = 0; i < 20; i++) await step();
+    const told: string[] = [];
+    let backup = await follow();
+    const first = await revisionNow();
+    for (let i = 0; i < steps; i++) {
+      await step();
+      if (below(steps) < 4) {
+        await backup.end('SIGKILL');
+        told.push(backup.told);
+        for (let n = below(5); n > 0; n--) await step();
+        backup = await follow();
+      } else if (below(steps) < 2) {
+        await member.stop('SIGKILL');
+        await member.start();
+      }
+    }
+    const last = await revisionNow();
+    told.push(backup.told);
+    expect(await backup.end('SIGTERM'), backup.told).toBe(0);
+    // Lost connections and killed runs are no reason for another whole backup.
+    expect(
+      readdirSync(join(place.dir, 'place')).filter((name) => name.endsWith('.db')),
+      told.join('\n'),
+    ).toHaveLength(1);
+    expect(await hashOf()).toMatchObject({ revision: last });
+    for (let i = 0; i < moments; i++) {
+      const revision = i === 0 ? last : first + below(last - first);
+      const { hash } = await client.call(Maintenance.hashKV, { revision });
+      expect(await hashOf(`--revision=${revision}`), `TSETCD_SEED=${seed}, revision ${revision}`).toEqual({ hash, revision });
+    }
+  });
+
+  it.each(['TLS', 'TCP'])('has every change of a rush and of a trickle, over %s', async (way) => {
+    const following = await new Following(place.dir, way === 'TLS' ? secure : member.endpoint).ready();
+    const value = 'x'.repeat(256);
+    for (const count of [1, 50, 2000, 1]) {
+      for (let i = 0; i < count; i += 50)
+        await Promise.all(Array.from({ length: Math.min(50, count) }, (_, n) => client.put(`rush/${i + n}`, value)));
+    }
+    const revision = await revisionNow();
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    expect(await hashOf()).toEqual({ revision, hash: (await client.call(Maintenance.hashKV, {})).hash });
+  });
+
+  /** Runs a command of the group, and returns what it says. */
+  const backup = async (...words: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await commandLine(['backup', ...words, '--from=place'], {
+      cwd: place.dir,
+      env: { ETCDCTL_ENDPOINTS: member.endpoint },
+    });
+    expect(code, stderr).toBe(0);
+    return stdout;
+  };
+
+  it('restores the last change, whatever other backups were made meanwhile', async () => {
+    const following = await follow();
+    await client.put('newest', 'early');
+    await commandLine(['backup', 'run', '--to=place'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    await client.put('newest', 'late');
+    await following.end('SIGTERM');
+    expect(await backup('show', 'newest')).toBe('newest\nlate\n');
+    expect(await backup('show', 'newest', '--at=0s')).toBe('newest\nlate\n');
+  });
+
+  it('takes a backup that was made while no run followed, not the state before that outage', async () => {
+    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    await client.put('outage', 'before');
+    await (await follow('--to=outage')).end('SIGTERM');
+    await client.put('outage', 'during');
+    await commandLine(['backup', 'run', '--to=outage'], options);
+    const atMs = Date.now();
+    await until('the next second', () => Date.now() > atMs + 1000);
+    await client.put('outage', 'after');
+    await (await follow('--to=outage')).end('SIGTERM');
+    const show = (at: string): ReturnType<typeof commandLine> => commandLine(['backup', 'show', 'outage', '--from=outage', at], options);
+    const shown = await show(`--at=${new Date(atMs).toISOString()}`);
+    expect([shown.stdout, shown.stderr]).toEqual(['outage\nduring\n', expect.not.stringContaining('is older')]);
+    expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
+  });
+
+  it('keeps the whole cluster, also for a user who sees one namespace', async () => {
+    const following = await follow('--to=namespaced', '--namespace=app/');
+    await client.put('elsewhere', '1');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    const shown = await commandLine(['backup', 'show', 'elsewhere', '--from=namespaced'], { cwd: place.dir });
+    expect(shown.stdout, shown.stderr).toBe('elsewhere\n1\n');
+  });
+
+  it('takes the last changes also when it is stopped as it starts', async () => {
+    await (await follow()).end('SIGTERM');
+    await client.put('newest', 'latest');
+    const signal = vi.spyOn(signals, 'stopSignal').mockReturnValue(AbortSignal.abort());
+    const words = ['backup', 'run', '--to=place', '--continuous'];
+    const { code, stderr } = await commandLine(words, { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    signal.mockRestore();
+    expect(code, stderr).toBe(0);
+    expect(await backup('show', 'newest')).toBe('newest\nlatest\n');
+  });
+
+  it('shows the changes behind a backup that has the revision of another one', async () => {
+    await client.put('quiet', '1');
+    const following = await follow('--to=quiet');
+    await commandLine(['backup', 'run', '--to=quiet'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    await client.put('quiet', '2');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    const past = await commandLine(['history', 'quiet', '--from=quiet'], { cwd: place.dir });
+    expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2'], '']);
+  });
+
+  it('reads a backup within the namespace in which `apply` writes', async () => {
+    const following = await follow('--to=teams');
+    await client.put('team/settings/a', 'own');
+    const { revision } = (await client.put('settings/b', 'foreign')).header;
+    await client.put('team/settings/a', 'broken');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const inTeam = (words: string[], stdin = ''): ReturnType<typeof commandLine> =>
+      commandLine([...words, '--namespace=team/'], { ...options, stdin });
+    const show = ['backup', 'show', 'settings/', '--from=teams', `--revision=${revision}`];
+    expect((await inTeam(show)).stdout).toBe('settings/a\nown\n');
+    const past = await inTeam(['history', 'settings/a', '--from=teams', '-w', 'jsonl', '--utf8']);
+    expect(past.stdout.match(/"key":"[^"]*"/g)).toEqual(['"key":"settings/a"', '"key":"settings/a"']);
+    await inTeam(['apply', '-f', '-', '--prune=settings/'], (await inTeam([...show, '-w', 'json'])).stdout);
+    expect(await client.listText('team/')).toEqual(new Map([['team/settings/a', 'own']]));
+  });
+
+  it('passes no earlier state off as that of a time whose changes are gone, though a later backup follows', async () => {
+    const revisions: number[] = [];
+    let at = '';
+    for (const value of ['1', '2', '3']) {
+      const following = await follow('--to=holed', ...(value === '3' ? ['--every=1s'] : []));
+      if (value === '3') await following.ready(/^following/m);
+      revisions.push((await client.put('holed', value)).header.revision);
+      expect(await following.end('SIGTERM'), following.told).toBe(0);
+      if (value === '2') at = `--at=${new Date().toISOString()}`;
+    }
+    const dir = join(place.dir, 'holed');
+    const without = (revision = 0): ReturnType<typeof commandLine> => {
+      for (const name of readdirSync(dir)) if (name.endsWith(`-${revision}.changes`)) rmSync(join(dir, name));
+      return commandLine(['backup', 'show', 'holed', '--from=holed', at], { cwd: place.dir });
+    };
+    const [first, second] = revisions;
+    const holed = await without(second);
+    expect([holed.code, holed.stderr]).toEqual([1, expect.stringContaining(`changes from revision ${second} to ${second} are missing`)]);
+    // This is what `--keep` leaves.
+    const pruned = await without(first);
+    expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
+  });
+
+  it('takes the changes of the run that went on, of two that made the first backups at once', async () => {
+    // Neither sees the backup of the other.
+    await client.put('pair', '1');
+    const longer = await follow('--to=pair');
+    const shorter = await follow('--to=pair-other');
+    await client.put('pair', '2');
+    expect(await shorter.end('SIGTERM'), shorter.told).toBe(0);
+    const endedMs = Date.now();
+    await until('the next second', () => Date.now() > endedMs + 1000);
+    await client.put('pair', '3');
+    expect(await longer.end('SIGTERM'), longer.told).toBe(0);
+    cpSync(join(place.dir, 'pair-other'), join(place.dir, 'pair'), { recursive: true });
+    const read = async (...words: string[]): Promise<string> =>
+      (await commandLine([...words, 'pair', '--from=pair'], { cwd: place.dir })).stdout;
+    expect([await read('backup', 'show'), await read('backup', 'show', '--at=0s')]).toEqual(['pair\n3\n', 'pair\n3\n']);
+    expect((await read('history')).match(/\d$/gm)).toEqual(['1', '2', '3']);
+  });
+
+  it.each(['--backup', '--cluster-id'])('does not answer from the cluster when `history` is given %s', async (flag) => {
+    const past = await commandLine(['history', 'newest', `${flag}=abc`], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    expect([past.stdout, past.stderr]).toEqual(['', expect.stringContaining(`${flag} needs --from`)]);
+  });
+
+  it('says which changes are missing in a place that was copied incompletely', async () => {
+    const revisions: number[] = [];
+    for (const value of ['1', '2', '3']) {
+      const following = await follow();
+      revisions.push((await client.put('copied', value)).header.revision);
+      expect(await following.end('SIGTERM'), following.told).toBe(0);
+    }
+    /** Runs a command on a copy that lacks the changes of a revision. */
+    const without = async (revision = 0, ...words: string[]): ReturnType<typeof commandLine> => {
+      rmSync(join(place.dir, 'half'), { recursive: true, force: true });
+      cpSync(join(place.dir, 'place'), join(place.dir, 'half'), { recursive: true });
+      for (const name of readdirSync(join(place.dir, 'half')))
+        if (name.endsWith(`-${revision}.changes`)) rmSync(join(place.dir, 'half', name));
+      return commandLine([...words, '--from=half'], { cwd: place.dir });
+    };
+    const [, second, third] = revisions;
+    const missing = `changes from revision ${third} to ${third} were written, but are missing in half: it was not copied completely`;
+    for (const at of [[], ['--at=0s']]) {
+      const shown = await without(third, 'backup', 'show', 'copied', ...at);
+      expect([shown.stdout, shown.stderr]).toEqual(['copied\n2\n', expect.stringContaining(missing)]);
+    }
+    expect((await without(third, 'backup', 'verify')).stdout).toContain(missing);
+    expect((await without(third, 'history', 'copied')).stderr).toContain(missing);
+    expect((await without(second, 'backup', 'verify')).code).toBe(1);
+    const past = await without(second, 'history', 'copied');
+    expect([past.code, past.stdout.match(/\d$/gm)]).toEqual([0, ['1', '3']]);
+    expect(past.stderr).toContain(`changes from revision ${second} to ${second} are missing in half`);
+  });
+
+  it('says that the changes are missing in a copy of the backups alone', async () => {
+    await (await follow('--to=bare')).end('SIGTERM');
+    for (const name of readdirSync(join(place.dir, 'bare'))) if (/\.(changes|line)$/.test(name)) rmSync(join(place.dir, 'bare', name));
+    for (const words of [
+      ['backup', 'show', 'copied'],
+      ['backup', 'verify'],
+      ['history', 'copied'],
+    ]) {
+      const { code, stdout, stderr } = await commandLine([...words, '--from=bare'], { cwd: place.dir });
+      expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('*.changes) are missing in bare')]);
+    }
+  });
+
+  it('names a later backup that has the revision, when the way to it is damaged or needs another key', async () => {
+    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const show = (...flags: string[]): ReturnType<typeof commandLine> =>
+      commandLine(['backup', 'show', 'spare', '--from=spare', ...flags], options);
+    const advised = async (...flags: string[]): Promise<string[]> =>
+      /does not need that file: (.*)/.exec((await show(...flags)).stderr)?.[1]?.split(' ') ?? [];
+    const following = await follow('--to=spare');
+    const { revision } = (await client.put('spare', '1')).header;
+    await client.put('spare', '2');
+    writeFileSync(join(place.dir, 'spare.key'), 'a'.repeat(64));
+    const key = '--encryption-key-file=spare.key';
+    await commandLine(['backup', 'run', '--to=spare', key], options);
+    await client.put('spare', '3');
+    expect(await following.end('SIGTERM'), following.told).toBe(0);
+    expect((await show(key, ...(await advised(key, `--revision=${revision}`)))).stdout).toBe('spare\n1\n');
+    const dir = join(place.dir, 'spare');
+    for (const name of readdirSync(dir)) if (name.endsWith('.changes')) writeFileSync(join(dir, name), 'damaged');
+    expect((await show(key, ...(await advised(`--revision=${revision}`)))).stdout).toBe('spare\n1\n');
+    expect((await show(key, ...(await advised()))).stdout).toBe('spare\n2\n');
+  });
+
+  it('misses no changes that --keep removed and a later backup contains', async () => {
+    const revisions: number[] = [];
+    for (const value of ['1', '2', '3']) {
+      const following = await follow('--to=pruned', ...(value === '3' ? ['--every=1s'] : []));
+      if (value === '3') await following.ready(/^following/m);
+      revisions.push((await client.put('pruned', value)).header.revision);
+      expect(await following.end('SIGTERM'), following.told).toBe(0);
+    }
+    const dir = join(place.dir, 'pruned');
+    const files = readdirSync(dir).flatMap((name) => parsePieceName(name) ?? []);
+    const pieces = revisions.map((revision) => files.find(({ to }) => to === revision) as PieceName);
+    const [, second, third] = pieces.map(({ name }) => parsePiece(readFileSync(join(dir, name)), name));
+    // A run puts pieces together, and the last backup may be in the middle of one.
+    const bodies = [second, third].map((piece) => piece?.body as Buffer);
+    writeFileSync(
+      join(dir, pieceName({ ...(pieces[2] as PieceName), from: revisions[1] as number })),
+      pieceBytes(bodies, third?.note as LineState, undefined),
+    );
+    for (const { name } of pieces) rmSync(join(dir, name));
+    const past = await commandLine(['history', 'pruned', '--from=pruned'], { cwd: place.dir });
+    expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2', '3'], '']);
+    expect((await commandLine(['backup', 'verify', '--from=pruned'], { cwd: place.dir })).code).toBe(0);
+  });
+
+  it('gives with each secret key what was written while it was used', async () => {
+    const from = (key: string): string[] => ['--from=rekeyed', `--encryption-key-file=${key}`];
+    let between = 0;
+    for (const key of ['first.key', 'second.key']) {
+      writeFileSync(join(place.dir, key), key.padEnd(32));
+      const following = await follow('--to=rekeyed', `--encryption-key-file=${key}`);
+      await client.put('rekeyed', key);
+      expect(await following.end('SIGTERM'), following.told).toBe(0);
+      between ||= Date.now();
+      // The names of files have whole seconds.
+      await until('the next second', () => Date.now() > between + 1000);
+    }
+    const at = `--at=${new Date(between).toISOString()}`;
+    const shown = await commandLine(['backup', 'show', 'rekeyed', at, ...from('first.key')], { cwd: place.dir });
+    expect(shown, shown.stderr).toMatchObject({ code: 0, stdout: 'rekeyed\nfirst.key\n' });
+    expect(shown.stderr).toMatch(/^changes from revision \d+ on are left out, since they need another key/m);
+    for (const key of ['first.key', 'second.key']) {
+      const past = await commandLine(['history', 'rekeyed', ...from(key)], { cwd: place.dir });
+      expect([past.code, past.stdout]).toEqual([0, expect.stringContaining(key)]);
+      expect(past.stderr).toContain('was encrypted with the key');
+    }
+  });
+
+  it('shows a lost folder, which `apply` brings back', async () => {
+    const following = await follow();
+    // Changes get no time until the run has caught up, and a later test wants the times of these.
+    await client.put('followed', 'yes');
+    await until('the run to catch up', async () => (await backup('show', 'followed').catch(() => '')).includes('yes'));
+    await client.put('folder/a', '1');
+    const { revision } = (await client.put('folder/b', '2')).header;
+    await client.delete('folder/', { prefix: true });
+    await following.end('SIGTERM');
+    expect(await backup('show', 'folder/')).toBe('');
+    expect(await backup('show', 'folder/', `--revision=${revision}`)).toBe('folder/a\n1\nfolder/b\n2\n');
+    const lost = await backup('show', 'folder/', `--revision=${revision}`, '-w', 'json');
+    await commandLine(['apply', '-f', '-'], { stdin: lost, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    expect(await client.listText('folder/')).toEqual(
+      new Map([
+        ['folder/a', '1'],
+        ['folder/b', '2'],
+      ]),
+    );
+  });
+
+  it('ends with exit code 1 when the cluster does not tell whether changes are missing', async () => {
+    const following = await follow('--to=another-place', '--command-timeout=1s');
+    await member.stop('SIGKILL');
+    expect(await following.end('SIGTERM'), following.told).toBe(1);
+    expect(following.told).toMatch(/Error: the cluster does not answer: changes behind revision \d+ may be missing$/m);
+    await member.start();
+  });
+
+  it('makes no folder anew whose disk is not mounted any more', async () => {
+    mkdirSync(join(place.dir, 'disk/place'), { recursive: true });
+    const following = await follow('--to=disk/place', '--every=1s');
+    renameSync(join(place.dir, 'disk/place'), join(place.dir, 'disk/elsewhere'));
+    await following.ready(/disk\/place is not there/);
+    await following.end('SIGTERM');
+    expect(readdirSync(join(place.dir, 'disk'))).toEqual(['elsewhere']);
+  });
+
+  it('finds the changes of a backup that lost its entry and is listed again', async () => {
+    const before = await backup('list', '-w', 'json');
+    for (const name of readdirSync(join(place.dir, 'place'))) if (name.endsWith('.json')) rmSync(join(place.dir, 'place', name));
+    await backup('relist');
+    const { continuous } = JSON.parse(await backup('list', '-w', 'json')) as { continuous: { to: number }[] };
+    expect(continuous.map(({ to }) => to)).toEqual((JSON.parse(before) as { continuous: { to: number }[] }).continuous.map(({ to }) => to));
+  });
+
+  it('says in words what cannot be restored, as it is built', async () => {
+    const { code, stderr } = await run(process.execPath, [program, 'backup', 'show', '--from=place', '--revision=999999'], {
+      cwd: place.dir,
+    });
+    expect({ code, stderr }).toEqual({
+      code: 1,
+      stderr: expect.stringMatching(/^Error: no backup leads to revision 999999; .*\n$/) as string,
+    });
+  });
+
+  it('begins anew when a compaction came first, and keeps what was before', async () => {
+    const before = await revisionNow();
+    const { hash } = await client.call(Maintenance.hashKV, { revision: before - 2 });
+    for (let i = 0; i < 5; i++) await client.put('later', String(i));
+    const now = await revisionNow();
+    await client.call(KV.compact, { revision: now, physical: true });
+    const following = await new Following(place.dir, member.endpoint).ready(/^following/m);
+    expect(following.told).toContain(`the cluster was compacted to revision ${now} before the changes`);
+    await following.end('SIGTERM');
+    expect(await hashOf()).toEqual({ revision: now, hash: (await client.call(Maintenance.hashKV, {})).hash });
+    expect(await hashOf(`--revision=${before - 2}`)).toEqual({ revision: before - 2, hash });
+    const { continuous } = JSON.parse(await backup('list', '-w', 'json')) as { continuous: { to: number }[] };
+    expect(continuous.map(({ to }) => to)).toEqual([expect.any(Number), now]);
+    const past = await commandLine(['history', 'folder/a', '--from=place', '-w', 'jsonl', '--utf8'], { cwd: place.dir });
+    const changes = past.stdout
+      .trim()
+      .split('\n')
+      .map((l) => JSON.parse(l) as { type: string; time?: string });
+    // The last one was made while no run followed the cluster.
+    expect(
+      changes.map(({ type, time }) => [type, time !== undefined]),
+      past.stderr,
+    ).toEqual([
+      ['PUT', true],
+      ['DELETE', true],
+      ['PUT', false],
+    ]);
+    expect(await backup('verify')).toMatch(/^changes from revision \d+ to \d+: sound$/m);
+  });
+
+  it('says that a key was deleted, when the deletion was compacted before a backup had it', async () => {
+    const first = await follow('--to=unseen');
+    const { revision } = (await client.put('unseen', '1')).header;
+    expect(await first.end('SIGTERM'), first.told).toBe(0);
+    const told = async (key: string): Promise<string> => (await commandLine(['history', key, '--from=unseen'], { cwd: place.dir })).stderr;
+    expect(await told('unseen')).toBe('');
+    await client.delete('unseen');
+    await client.put('seen', '1');
+    await client.call(KV.compact, { revision: revision + 2, physical: true });
+    await commandLine(['backup', 'run', '--to=unseen'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    expect(await told('unseen')).toBe(`the key was deleted by revision ${revision + 2}: no backup of this history has that change\n`);
+    expect(await told('seen')).not.toContain('deleted');
+    // Later tests continue the usual place, which the compaction has overtaken.
+    await (await new Following(place.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
+  });
+
+  it('takes no backup of a cluster whose disk was set back for one behind which the lost changes lead on', async () => {
+    const { dataDir } = member.options;
+    const to = ['--to=set-back', '--every=1h'];
+    await (await follow(...to)).end('SIGTERM');
+    await member.stop();
+    cpSync(dataDir, `${dataDir}.copy`, { recursive: true });
+    await member.start();
+    const first = await follow(...to);
+    const before = await revisionNow();
+    for (let i = 0; i < 3; i++) await client.put('lost', String(i));
+    expect(await first.end('SIGTERM'), first.told).toBe(0);
+    await member.stop();
+    rmSync(dataDir, { recursive: true });
+    renameSync(`${dataDir}.copy`, dataDir);
+    await member.start();
+    for (let i = 0; i < 5; i++) await client.put('other', String(i));
+    // A whole backup is due at once.
+    const second = await new Following(place.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
+    await second.end('SIGTERM');
+    expect(second.told).toMatch(/is not what it was: the cluster was restored or made anew; beginning anew with a whole backup/);
+    const { stdout } = await commandLine(['backup', 'list', '--from=set-back', '-w', 'json'], { cwd: place.dir });
+    const { backups, continuous } = JSON.parse(stdout) as { backups: { name: string; line?: string }[]; continuous: { line: string }[] };
+    const ofLost = backups.filter(({ line }) => line === continuous[0]?.line);
+    expect(ofLost).toHaveLength(1);
+    // The revision came twice: it is that of the cluster as it is now, and the other one is named.
+    const revision = `--revision=${before + 2}`;
+    const shown = await commandLine(['backup', 'show', '--from=set-back', revision], { cwd: place.dir });
+    expect(shown.stdout).toMatch(/^other\n1$/m);
+    expect(shown.stdout).not.toMatch(/^lost$/m);
+    expect(shown.stderr).toContain(`--backup=${ofLost[0]?.name} ${revision} takes that one`);
+  });
+
+  it('keeps a cluster apart that was restored to an earlier revision', async () => {
+    const first = await follow();
+    for (let i = 0; i < 4; i++) await client.put('lost', String(i));
+    await first.end('SIGTERM');
+    const lost = await revisionNow();
+    const { clientPort, peerPort } = member.options;
+    const url = `http://127.0.0.1:${peerPort}`;
+    const other = join(place.dir, 'earlier');
+    const flags = [`--data-dir=${other}`, `--initial-cluster=default=${url}`, `--initial-advertise-peer-urls=${url}`];
+    // With the same token, it has the id of the lost one.
+    await backup('restore', `--revision=${lost - 3}`, '--initial-cluster-token=etcd-cluster', ...flags);
+    await member.stop('SIGKILL');
+    const again = new MemberProcess({ dataDir: other, clientPort, peerPort });
+    await again.start();
+    try {
+      for (let i = 0; i < 9; i++) await client.put('another', String(i));
+      const following = await new Following(place.dir, member.endpoint).ready(/^following/m);
+      await following.end('SIGTERM');
+      expect(await backup('show', 'another')).toBe('another\n8\n');
+      expect(await backup('show', 'another', `--revision=${lost}`)).toBe('another\n2\n');
+      const { backups } = JSON.parse(await backup('list', '-w', 'json')) as { backups: { name: string }[] };
+      expect(await backup('show', 'another', `--backup=${backups[1]?.name}`, `--revision=${lost}`)).toBe('');
+      expect(await backup('show', 'lost', `--backup=${backups[1]?.name}`, `--revision=${lost}`)).toBe('lost\n3\n');
+      const past = (...flags: string[]): ReturnType<typeof commandLine> =>
+        commandLine(['history', 'lost', '--from=place', ...flags], { cwd: place.dir });
+      const hint = `--backup=${backups[1]?.name}`;
+      expect((await past()).stderr).toContain(`${hint} shows what the key was there`);
+      expect((await past(hint)).stdout.match(/\d$/gm)).toEqual(['0', '1', '2', '3']);
+    } finally {
+      await again.stop('SIGKILL');
+    }
+  });
+});

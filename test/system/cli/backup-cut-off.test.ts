@@ -1,0 +1,36 @@
+// `backup run --continuous` of a cluster with a member that clients reach, and the other members do not.
+import { spawn } from 'node:child_process';
+import { afterAll, expect, it } from 'vitest';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { program, scratch, until } from '../../support/member.ts';
+
+const place = scratch();
+let cluster: ProcessCluster | undefined;
+afterAll(async () => {
+  await cluster?.remove();
+  place.remove();
+});
+
+it('begins, goes on and ends with all changes while a member is cut off', { timeout: 120_000 }, async () => {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], network: true });
+  await cluster.moveLeader(cluster.member(1));
+  const client = cluster.client(cluster.member(1));
+  for (const other of ['m1', 'm2']) {
+    cluster.net?.cut('m0', other);
+    cluster.net?.cut(other, 'm0');
+  }
+  // The log grows without new revisions: the member that is cut off looks like one of a restored cluster.
+  for (let i = 0; i < 10; i++) await Promise.all(Array.from({ length: 40 }, () => client.delete('none')));
+  const env = { ...process.env, ETCDCTL_ENDPOINTS: cluster.members.map((m) => m.endpoint).join(','), NO_COLOR: '1', TMPDIR: place.dir };
+  for (const begun of [/^following every change/m, /^going on with every change/m]) {
+    let told = '';
+    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], { cwd: place.dir, env });
+    for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
+    const ended = new Promise((resolve) => run.once('close', resolve));
+    await until('the backup to begin', () => begun.test(told));
+    await client.put('k', 'v');
+    run.kill('SIGTERM');
+    expect(await ended, told).toBe(0);
+    expect(told).not.toContain('restored or made anew');
+  }
+});

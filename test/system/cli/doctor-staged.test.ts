@@ -1,0 +1,241 @@
+/**
+ * `doctor` on real clusters: each that is well has nothing, each staged trouble is found with nothing else, and what its remedy says is pasted into the
+ * same shell. Short in CI; `TSETCD_DOCTOR=all` takes every cluster and trouble, with both programs.
+ */
+import { writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { rpc } from '../../../src/client/index.ts';
+import { cluster as stateOf } from '../../../src/console/methods/cluster.ts';
+import type { Question } from '../../../src/console/methods/question.ts';
+import { NetworkAccess } from '../../../src/console/network-access.ts';
+import { RealClock } from '../../../src/host/real-clock.ts';
+import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { freePorts, program, reference, run, scratch, until } from '../../support/member.ts';
+
+const all = process.env['TSETCD_DOCTOR'] === 'all';
+const etcdIsHere = reference('etcd') !== undefined;
+const place = scratch();
+
+let cluster: ProcessCluster | undefined;
+afterEach(async () => {
+  await cluster?.remove();
+  cluster = undefined;
+});
+
+const many = (kind: Kind, n: number): ClusterOptions => ({ kinds: Array.from({ length: n }, () => kind) });
+
+interface Report {
+  readonly spare: number;
+  readonly findings: readonly { readonly id: string; readonly remedy: string }[];
+}
+
+/** The shell of somebody who follows the runbooks: endpoints are exported. */
+const shell = (c: ProcessCluster, line: string, more: NodeJS.ProcessEnv = {}) =>
+  run('sh', ['-c', line], {
+    cwd: place.dir,
+    env: {
+      PATH: `${dirname(program)}:${process.env['PATH']}`,
+      HOME: place.dir,
+      ETCDCTL_ENDPOINTS: c.members.map((m) => m.endpoint).join(','),
+      ...more,
+    },
+  });
+
+async function look(c: ProcessCluster, flags = ''): Promise<Report & { readonly ids: string }> {
+  const { stdout, stderr } = await shell(c, `tsetcd doctor -w json ${flags}`);
+  expect(stderr).toBe('');
+  const whole = JSON.parse(stdout) as Report;
+  // These are the test machine's own troubles.
+  const report = { ...whole, findings: whole.findings.filter((f) => !/^(slow-|late-heartbeats|leader-changes)/.test(f.id)) };
+  return {
+    ...report,
+    ids: report.findings
+      .map((f) => f.id)
+      .sort()
+      .join(' '),
+  };
+}
+
+async function withUsers(c: ProcessCluster): Promise<void> {
+  const client = c.client(c.member(0));
+  await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+  await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+  await client.call(rpc.Auth.authEnable, {});
+  writeFileSync(join(place.dir, 'password'), 'secret\n');
+}
+
+describe('has nothing against', { timeout: 120_000 }, () => {
+  const healthy: readonly [name: string, options: ClusterOptions, flags?: string, stage?: (c: ProcessCluster) => Promise<void>][] = [
+    ['three members', many('tsetcd', 3)],
+    ['one with users, by a password file', many('tsetcd', 1), '--user=root --password-file=password', withUsers],
+    ['one member', many('tsetcd', 1)],
+    ['five members', many('tsetcd', 5)],
+    ['one etcd', many('etcd', 1)],
+    ['three of etcd', many('etcd', 3)],
+    ['three of etcd with users', many('etcd', 3), '--user=root --password-command="echo secret"', withUsers],
+    ['three with users', many('tsetcd', 3), '--user=root:secret', withUsers],
+  ];
+  const taken = healthy.filter(([, { kinds }], i) => (all || i < 2) && (etcdIsHere || !kinds.includes('etcd')));
+  it.each(taken)('%s', async (_, options, flags = '', stage) => {
+    const c = (cluster = await ProcessCluster.start(options));
+    await stage?.(c);
+    await until('members to know each other', async () => (await look(c, flags)).spare === Math.floor((options.kinds.length - 1) / 2));
+    expect(await look(c, flags)).toMatchObject({ ids: '' });
+  });
+});
+
+interface Trouble {
+  readonly name: string;
+  readonly size: number;
+  readonly stage: (c: ProcessCluster) => Promise<unknown>;
+  readonly found: string;
+  /** How many members may fail then. */
+  readonly spare?: number;
+  /** What is left when the remedy of this finding was pasted. */
+  readonly pasted?: readonly [id: string, left: string];
+  readonly options?: Partial<ClusterOptions>;
+}
+
+const add = async (c: ProcessCluster, isLearner: boolean): Promise<unknown> => {
+  const [port] = await freePorts(1);
+  // Members that have just met are not yet sure of each other.
+  return until('the member to be taken', () =>
+    c
+      .client(c.member(0))
+      .call(rpc.Cluster.memberAdd, { peerURLs: [`http://127.0.0.1:${port}`], isLearner })
+      .catch(() => false as const),
+  );
+};
+const alarm = (c: ProcessCluster, kind: number, memberID: bigint): Promise<unknown> =>
+  c.client(c.member(0)).call(rpc.Maintenance.alarm, { action: 1, memberID, alarm: kind });
+
+const troubles: readonly Trouble[] = [
+  {
+    name: 'a member that has lost the others',
+    size: 3,
+    options: { network: true },
+    stage: (c) => {
+      for (const other of ['m0', 'm1'])
+        for (const [from, to] of [
+          [other, 'm2'],
+          ['m2', other],
+        ] as const)
+          c.net?.cut(from, to);
+      return Promise.resolve();
+    },
+    found: 'cut-off quorum-at-risk',
+  },
+  {
+    name: 'two members that have lost each other',
+    size: 3,
+    options: { network: true },
+    stage: async (c) => {
+      const leader = await c.leader();
+      const [a = '', b = ''] = c.members.filter((m) => m !== leader).map((m) => m.options.name ?? '');
+      // An etcd takes a silent connection for a good one until TCP gives it up, so these end.
+      c.net?.sever(a, b);
+    },
+    found: 'apart',
+    spare: 0,
+  },
+  {
+    name: 'a member that was added and never started',
+    size: 3,
+    stage: (c) => add(c, true),
+    found: 'unstarted',
+    pasted: ['unstarted', ''],
+  },
+  {
+    name: 'no space left',
+    size: 3,
+    stage: async (c) => alarm(c, 1, await c.id(c.member(1))),
+    found: 'no-space',
+    pasted: ['no-space', ''],
+  },
+  { name: 'a member that is down', size: 3, stage: (c) => c.member(2).stop('SIGKILL'), found: 'quorum-at-risk refused' },
+  {
+    name: 'two of three down',
+    size: 3,
+    stage: (c) => Promise.all([c.member(1).stop('SIGKILL'), c.member(2).stop('SIGKILL')]),
+    found: 'no-leader refused refused',
+  },
+  { name: 'one of five down', size: 5, stage: (c) => c.member(4).stop('SIGKILL'), found: 'refused' },
+  {
+    name: 'a member that hangs',
+    size: 3,
+    stage: (c) => Promise.resolve(c.member(2).child?.kill('SIGSTOP')),
+    found: 'quorum-at-risk silent',
+  },
+  {
+    name: 'one of four down',
+    size: 4,
+    stage: (c) => c.member(3).stop('SIGKILL'),
+    found: 'even-voters quorum-at-risk refused',
+    // The exported endpoints still name it.
+    pasted: ['even-voters', 'refused'],
+  },
+  {
+    name: 'data that differ, nobody knows whose',
+    size: 3,
+    stage: (c) => alarm(c, 2, 0n),
+    found: 'corrupt',
+    pasted: ['corrupt', 'corrupt'],
+  },
+  {
+    name: 'a downgrade under way',
+    size: 3,
+    stage: (c) => c.client(c.member(0)).call(rpc.Maintenance.downgrade, { action: 1, version: '3.6' }),
+    found: 'downgrade',
+    pasted: ['downgrade', ''],
+  },
+  {
+    name: 'users that are not asked for',
+    size: 3,
+    stage: async (c) => {
+      const client = c.client(c.member(0));
+      await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+      return client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    },
+    found: 'auth-forgotten',
+    pasted: ['auth-forgotten', ''],
+  },
+];
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || (all && etcdIsHere));
+describe.each(kinds)('with %s finds', { timeout: 180_000 }, (kind) => {
+  it.each(all ? troubles : troubles.slice(0, 4))('$name', async ({ size, stage, pasted, options, spare, found }) => {
+    const c = (cluster = await ProcessCluster.start({ ...many(kind, size), ...options }));
+    await until('members to know each other', async () => (await look(c)).spare === Math.floor((size - 1) / 2));
+    await stage(c);
+    let seen = await look(c);
+    await until(found, async () => (seen = await look(c)).ids === found).catch(() => undefined);
+    expect(seen.ids).toBe(found);
+    if (spare !== undefined) expect(seen.spare).toBe(spare);
+    if (pasted === undefined) return;
+    const [id, left] = pasted;
+    const remedy = seen.findings.find((f) => f.id === id)?.remedy ?? '';
+    expect(await shell(c, remedy), remedy).toMatchObject({ code: 0 });
+    await until('the remedy to help', async () => (seen = await look(c)).ids === left).catch(() => undefined);
+    expect(seen.ids).toBe(left);
+  });
+});
+
+it('the console finds two members that have lost each other while all serve', { timeout: 120_000 }, async () => {
+  const c = (cluster = await ProcessCluster.start({ ...many('tsetcd', 3), network: true }));
+  const access = new NetworkAccess({ endpoints: c.members.map((m) => m.endpoint), connect: connectHttp2 });
+  const question = { access, clock: new RealClock(), signal: new AbortController().signal } as unknown as Question<'cluster'>;
+  const kinds = async (): Promise<string> => (await stateOf(question)).findings.map((f) => f.kind).join();
+  try {
+    expect(await kinds()).toBe('');
+    const leader = await c.leader();
+    const [a = '', b = ''] = c.members.filter((m) => m !== leader).map((m) => m.options.name ?? '');
+    c.net?.sever(a, b);
+    await until('the console to notice', async () => (await kinds()) === 'apart');
+    c.net?.heal();
+    await until('the console to be content', async () => (await kinds()) === '');
+  } finally {
+    access.close();
+  }
+});

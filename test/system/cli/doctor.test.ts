@@ -1,0 +1,253 @@
+// `doctor` before troubles that are staged with real members, or with members that say what a test wants them to.
+import { createServer as createHttpServer } from 'node:http';
+import { createServer, type AddressInfo, type Server } from 'node:net';
+import { dirname } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect, rpc } from '../../../src/client/index.ts';
+import { silentLog } from '../../../src/base/log.ts';
+import { TlsFiles } from '../../../src/host/tls-files.ts';
+import { Authority, type Pair } from '../../support/certificates.ts';
+import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { FakeCluster, type FakeMember } from '../../support/fake-member.ts';
+import { freePorts, oneMember, program, reference, run, scratch, until } from '../../support/member.ts';
+
+interface Report {
+  readonly verdict: string;
+  readonly members: number;
+  readonly spare: number;
+  readonly findings: readonly { id: string; severity: string; member?: string; what: string; remedy: string }[];
+  readonly unseen: readonly string[];
+}
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const place = scratch();
+
+const tsetcd = (endpoints: readonly string[], ...words: readonly string[]) =>
+  run(process.execPath, [program, 'doctor', `--endpoints=${endpoints.join(',')}`, ...words], { cwd: place.dir });
+
+async function report(endpoints: readonly string[], ...words: readonly string[]): Promise<Report & { readonly code: number | null }> {
+  const { code, stdout, stderr } = await tsetcd(endpoints, '-w=json', ...words);
+  expect(stderr).toBe('');
+  return { ...(JSON.parse(stdout) as Report), code };
+}
+
+const idsOf = ({ findings }: Report): string[] => findings.map((f) => f.id).sort();
+/** Without the test machine's own troubles. */
+const stagedIn = (found: Report): string[] => idsOf(found).filter((id) => !/^(slow-|late-heartbeats|leader-changes)/.test(id));
+
+describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
+  const cluster = async (size: number, work: (c: ProcessCluster) => Promise<void>): Promise<void> => {
+    const c = await ProcessCluster.start({ kinds: Array.from({ length: size }, (): Kind => kind) });
+    try {
+      await work(c);
+    } finally {
+      await c.remove();
+    }
+  };
+
+  it('that is well has nothing; members that are away, added or not promoted are told', () =>
+    cluster(3, async (c) => {
+      const { endpoint } = c.member(0);
+      expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 3 members, 1 may fail\n', stderr: '' });
+      expect(await report([endpoint], '--deep')).toMatchObject({ code: 0, verdict: 'healthy', findings: [], unseen: [] });
+      const [free] = await freePorts(1);
+      const learner = { peerURLs: [`http://127.0.0.1:${free}`], isLearner: true };
+      // Members that have just met are not yet sure of each other.
+      await until('the learner to be taken', () =>
+        c
+          .client(c.member(0))
+          .call(rpc.Cluster.memberAdd, learner)
+          .catch(() => false as const),
+      );
+      const added = await report([endpoint]);
+      expect([added.code, stagedIn(added)]).toEqual([1, ['unstarted']]);
+      expect((await report([endpoint], '--fail-on=critical')).code).toBe(0);
+      await c.member(1).stop('SIGKILL');
+      const away = await report([endpoint]);
+      expect([away.code, away.spare, stagedIn(away)]).toEqual([2, 0, ['quorum-at-risk', 'refused', 'unstarted']]);
+      expect(away.findings.find((f) => f.id === 'refused')?.what).toContain('m1 is away');
+      await c.member(2).stop('SIGKILL');
+      await until('the leader to be missed', async () => stagedIn(await report([endpoint])).includes('no-leader'));
+      expect((await report([endpoint])).unseen).toContain('alarms: members without a leader do not hear of new ones');
+    }));
+
+  it('of one member has nothing, until an alarm is raised, users are forgotten and a downgrade begins', () =>
+    cluster(1, async (c) => {
+      const { endpoint, options } = c.member(0);
+      expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 1 member, 0 may fail\n', stderr: '' });
+      const client = c.client(c.member(0));
+      await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+      await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+      await client.call(rpc.Maintenance.downgrade, { action: 1, version: '3.6' });
+      for (const alarm of [1, 2]) await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm });
+      const found = await report([endpoint]);
+      expect([found.code, stagedIn(found)]).toEqual([2, ['auth-forgotten', 'corrupt', 'downgrade', 'no-space']]);
+      // Remedies are there to be pasted. That for space would clear the other alarm as well, so that one comes first.
+      for (const id of ['corrupt', 'no-space']) {
+        const remedy = (await report([endpoint])).findings.find((f) => f.id === id)?.remedy ?? '';
+        expect(await run('sh', ['-c', remedy], { env: { PATH: `${dirname(program)}:${process.env['PATH']}` } })).toMatchObject({ code: 0 });
+        expect(stagedIn(await report([endpoint]))).toEqual(['auth-forgotten', 'downgrade']);
+        if (id === 'corrupt') await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm: 1 });
+      }
+      // The port for other members is none for clients: it knows where that is.
+      const peers = await report([`127.0.0.1:${options.peerPort}`]);
+      expect([stagedIn(peers), peers.findings[0]?.remedy]).toEqual([['peer-port'], `call it --endpoints=http://${endpoint}`]);
+      expect(stagedIn(await report([`https://${endpoint}`]))).toEqual(['speaks-plain']);
+    }));
+});
+
+describe('a cluster with users', { timeout: 120_000 }, () => {
+  let member: Awaited<ReturnType<typeof oneMember>>;
+  beforeAll(async () => {
+    member = await oneMember({ args: ['--bcrypt-cost=4'] });
+    const client = connect(member.endpoint);
+    await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+    await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(rpc.Auth.authEnable, {});
+    client.close();
+  });
+
+  it('is looked at by who logs in, and otherwise says what is unseen', async () => {
+    expect(await report([member.endpoint], '--user=root:secret')).toMatchObject({ code: 0, findings: [], unseen: [] });
+    const stranger = await report([member.endpoint]);
+    expect([stranger.code, stranger.verdict, stranger.findings]).toEqual([3, 'unknown', []]);
+    expect(stranger.unseen).toContain('the list of members: etcdserver: user name is empty');
+    const wrong = await report([member.endpoint], '--user=root:wrong');
+    expect([wrong.code, idsOf(wrong)]).toEqual([2, ['login']]);
+  });
+});
+
+describe('an endpoint', { timeout: 120_000 }, () => {
+  const open: (Server | FakeCluster)[] = [];
+  afterAll(async () => {
+    for (const o of open) await o.close();
+  });
+  const listen = async (server: Server): Promise<string> => {
+    open.push(server);
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  };
+  const fake = async (...members: readonly FakeMember[]): Promise<readonly string[]> => {
+    const cluster = await FakeCluster.start(members);
+    open.push(cluster);
+    return cluster.endpoints;
+  };
+
+  it('that refuses, is silent or is something else is told apart, within seconds', async () => {
+    const [port] = await freePorts(1);
+    const silent = await listen(createServer((socket) => void socket.on('error', () => undefined)));
+    const other = await listen(createHttpServer((_request, response) => response.end('<html>')));
+    const found = await report([`127.0.0.1:${port}`, silent, other, ...(await fake({}))]);
+    expect([found.code, idsOf(found)]).toEqual([1, ['not-etcd', 'refused', 'silent']]);
+    const began = performance.now();
+    expect((await report([silent])).code).toBe(2);
+    expect(performance.now() - began).toBeLessThan(15_000);
+  });
+
+  it('with TLS needs the right certificates on both sides', async () => {
+    const authority = new Authority(`${place.dir}/ca`);
+    const own = authority.issue('own', { san: 'IP:127.0.0.1' });
+    const member = async (pair: Pair, clientCertAuth: boolean): Promise<string> => {
+      const files = new TlsFiles({
+        ...{ certFile: pair.cert, keyFile: pair.key, clientCertFile: '', clientKeyFile: '', crlFile: '' },
+        ...{ trustedCaFile: clientCertAuth ? authority.ca : '', clientCertAuth, selfSigned: false, log: silentLog },
+        ...{ allowedCommonNames: [], allowedHostnames: [], ciphers: '', minVersion: 'TLSv1.2', maxVersion: undefined },
+      });
+      return (await fake({ tls: files.listenerTls() }))[0] ?? '';
+    };
+    const plain = await member(own, false);
+    const ca = `--cacert=${authority.ca}`;
+    expect(await report([plain], ca)).toMatchObject({ code: 0, findings: [] });
+    expect(idsOf(await report([plain.replace('https://', '')]))).toEqual(['needs-tls']);
+    const stranger = await report([plain]);
+    expect([idsOf(stranger), stranger.findings[0]?.remedy]).toEqual([['certificate'], 'give the authority that signed it: --cacert=FILE']);
+    const misnamed = await report([await member(authority.issue('elsewhere', { san: 'DNS:elsewhere' }), false)], ca);
+    expect([idsOf(misnamed), misnamed.findings[0]?.remedy]).toEqual([['certificate'], expect.stringContaining('call it by a name')]);
+    const strict = await member(own, true);
+    expect(idsOf(await report([strict], ca))).toEqual(['client-certificate']);
+    expect((await report([strict], ca, `--cert=${own.cert}`, `--key=${own.key}`)).code).toBe(0);
+    const expired = await report([await member(authority.issue('expired', { san: 'IP:127.0.0.1', days: -1 }), false)], ca);
+    expect(expired.findings[0]?.what).toContain('expired');
+    const other = authority.issue('other');
+    const mismatch = await report([strict], ca, `--cert=${own.cert}`, `--key=${other.key}`);
+    expect([mismatch.code, idsOf(mismatch), mismatch.findings[0]?.what]).toEqual([
+      2,
+      ['settings'],
+      'tls: private key does not match public key',
+    ]);
+  });
+
+  /** A disk that has become slow: each reading has more operations of this length. */
+  const histogram = (name: string, seconds: number): (() => string[]) => {
+    let times = 0;
+    return () => [
+      `${name}_bucket{le="${seconds * 0.8}"} 0`,
+      `${name}_bucket{le="${seconds}"} ${(times += 1000)}`,
+      `${name}_bucket{le="+Inf"} ${times}`,
+    ];
+  };
+  const hourAgo = `process_start_time_seconds ${Date.now() / 1000 - 3600}`;
+  const staged: [id: string, members: readonly FakeMember[], code?: number][] = [
+    ['versions', [{}, { status: { version: '3.6.4' } }, {}]],
+    ['version-old', [{ status: { version: '3.4.30' } }]],
+    ['version-corrupts', [{ status: { version: '3.5.1' } }], 2],
+    ['even-voters', [{}, {}]],
+    ['learner', [{}, { member: { isLearner: true } }]],
+    ['same-name', [{}, { name: 'same' }, { name: 'same' }]],
+    ['two-clusters', [{}, {}, { clusterId: 8n }], 2],
+    ['quota-near', [{ status: { dbSizeQuota: 21_000 } }]],
+    ['quota-near', [{ status: { dbSizeQuota: 0 }, metrics: ['etcd_server_quota_backend_bytes 21000'] }]],
+    ['fragmented', [{ status: { dbSize: 1e9, dbSizeInUse: 1e8 } }]],
+    [
+      'lagging',
+      [
+        { status: { raftIndex: 90_000, raftAppliedIndex: 90_000 } },
+        { status: { raftIndex: 90_000 } },
+        { status: { raftAppliedIndex: 90_000 } },
+      ],
+    ],
+    ['different-data', [{}, {}, { hash: 43 }], 2],
+    ['clock', [{}, { clockAheadMs: 60_000 }, {}]],
+    ['clock', [{ clockAheadMs: -60_000 }, { clockAheadMs: -60_000 }, { clockAheadMs: -60_000 }]],
+    ['slow-disk', [{ metrics: histogram('etcd_disk_wal_fsync_duration_seconds', 0.5) }]],
+    ['slow-disk', [{ metrics: histogram('etcd_disk_wal_fsync_duration_seconds', 8) }], 2],
+    ['slow-commits', [{ metrics: histogram('etcd_disk_backend_commit_duration_seconds', 1) }]],
+    ['slow-network', [{ majorityMs: 400 }, {}, {}]],
+    ['disk-space', [{ metrics: ['tsetcd_disk_free_bytes 3000000'] }], 2],
+    ['descriptors', [{ metrics: ['process_open_fds 900', 'process_max_fds 1024'] }]],
+    ['leader-changes', [{ metrics: [hourAgo, 'etcd_server_leader_changes_seen_total 12'] }]],
+    ['late-heartbeats', [{ metrics: [hourAgo, 'etcd_server_heartbeat_send_failures_total 900'] }]],
+    [
+      'history',
+      [
+        {
+          status: { header: { memberId: 1n, revision: 5e6 } },
+          metrics: ['etcd_debugging_mvcc_compact_revision -1', 'etcd_debugging_mvcc_keys_total 7'],
+        },
+      ],
+    ],
+  ];
+  it.each(staged)('tells %s, and nothing else', async (id, members, code = 1) => {
+    const found = await report(await fake(...members));
+    expect([idsOf(found), found.code]).toEqual([[id], code]);
+  });
+
+  it('that a member advertises must work', async () => {
+    const [free] = await freePorts(1);
+    const found = await report(await fake({ member: { clientURLs: [`http://127.0.0.1:${free}`] } }));
+    expect([found.code, idsOf(found), found.findings[0]?.what]).toEqual([
+      1,
+      ['refused'],
+      expect.stringMatching(/^m1 serves, but not where/),
+    ]);
+  });
+
+  it('without metrics is no trouble, but said', async () => {
+    const [endpoint = ''] = await fake({ grpcOnly: true });
+    const { code, stdout } = await tsetcd([endpoint]);
+    expect([code, stdout.split('\n').slice(0, 2)]).toEqual([
+      0,
+      ['healthy: 1 member, 0 may fail', `unseen    disk, network and history of ${endpoint}: it shows no metrics there`],
+    ]);
+  });
+});

@@ -1,0 +1,175 @@
+// Files as people save them: the same result as from a clean one, or a refusal that names the line; and imports that outlast what happens meanwhile.
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { connect as connectTcp, createServer, type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect, type Client } from '../../../src/client/index.ts';
+import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+
+type Member = Awaited<ReturnType<typeof oneMember>>;
+
+/** A way to a member that takes so many milliseconds in each direction. */
+async function farAway(endpoint: string, ms: number): Promise<{ readonly endpoint: string; close(): void }> {
+  const far = createServer((near) => {
+    const there = connectTcp(Number(endpoint.split(':')[1]), '127.0.0.1');
+    near.on('data', (d) => setTimeout(() => there.write(d), ms));
+    there.on('data', (d) => setTimeout(() => near.write(d), ms));
+    for (const [one, other] of [
+      [near, there],
+      [there, near],
+    ] as const)
+      one.on('error', () => undefined).on('close', () => other.destroy());
+  });
+  await new Promise<void>((resolve) => far.listen(0, '127.0.0.1', resolve));
+  return { endpoint: `127.0.0.1:${(far.address() as AddressInfo).port}`, close: () => void far.close() };
+}
+
+describe('import', { timeout: 120_000 }, () => {
+  let member: Member;
+  let client: Client;
+  const place = scratch();
+
+  beforeAll(async () => {
+    member = await oneMember({ args: ['--max-txn-ops', '128'] });
+    client = connect(member.endpoint);
+  });
+  afterAll(() => client.close());
+
+  const env = (): Record<string, string> => ({ ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' });
+  const take = (content: string | Uint8Array, flags: readonly string[] = []): Promise<Ran> => {
+    const name = join(place.dir, 'given');
+    writeFileSync(name, content);
+    return run(process.execPath, [program, 'import', name, '--overwrite', ...flags], { env: env() });
+  };
+  const values = async (prefix: string): Promise<Record<string, string>> => {
+    const { kvs } = await client.get(prefix, { prefix: true });
+    return Object.fromEntries(kvs.map((kv) => [Buffer.from(kv.key).toString().slice(prefix.length), Buffer.from(kv.value).toString()]));
+  };
+
+  it('takes scalars as they are written', async () => {
+    const written = ['1.10', '0012', '0x1F', '12e3', 'True', '1_000', '12345678901234567890', '.5', 'yes'];
+    expect(
+      await take(`keys:\n${written.map((v, i) => `- key: y/${i}\n  value: ${v}\n`).join('')}- {key: y/0042, value: ""}\n`),
+    ).toMatchObject({ code: 0 });
+    expect(await values('y/')).toEqual({ ...Object.fromEntries(written.map((v, i) => [String(i), v])), '0042': '' });
+    expect(
+      await take('{"key":"j/a","value":12345678901234567890}\n{"key":"j/b","value":1.10}\n{"key":"j/c","value":true}\n'),
+    ).toMatchObject({ code: 0 });
+    expect(await values('j/')).toEqual({ a: '12345678901234567890', b: '1.10', c: 'true' });
+  });
+
+  it('takes plain maps, environments, other encodings and line ends', async () => {
+    const map = '{"m/a":"ü","m/b":"2"}';
+    const wanted = { a: 'ü', b: '2' };
+    const clean = '{"key":"m/a","value":"ü"}\n{"key":"m/b","value":"2"}\n';
+    const forms: Record<string, string | Uint8Array> = {
+      'a map in JSON': map,
+      'a map over lines': JSON.stringify(JSON.parse(map), null, 2),
+      'a map in YAML': '# comment\nm/a: ü\nm/b: 2\n',
+      'a list in JSON': '[{"key":"m/a","value":"ü"},\n {"key":"m/b","value":2}]',
+      'a mark in front': `\ufeff${clean}`,
+      'line ends of Windows': clean.replaceAll('\n', '\r\n'),
+      'line ends of an old Mac': clean.replaceAll('\n', '\r'),
+      'YAML with line ends of an old Mac': 'm/a: ü\rm/b: 2\r',
+      'a comment between lines': clean.replace('\n', '\n# the other one\n'),
+      'UTF-16': Buffer.from(`\ufeff${clean}`, 'utf16le'),
+      'UTF-16, big end first': Buffer.from(`\ufeff${clean}`, 'utf16le').swap16(),
+    };
+    for (const [what, content] of Object.entries(forms)) {
+      await client.delete('m/', { prefix: true });
+      expect(await take(content), what).toMatchObject({ code: 0, stderr: '' });
+      expect(await values('m/'), what).toEqual(wanted);
+    }
+    expect(await take('# of the service\nE_A=1.10\nexport E_B="two\\nlines"\nE_C=\'$x #\'\nE_D=\n')).toMatchObject({ code: 0 });
+    expect(await values('E_')).toEqual({ A: '1.10', B: 'two\nlines', C: '$x #', D: '' });
+  });
+
+  it('refuses what would lose something, with the line, and writes nothing', async () => {
+    await client.put('r/a', 'kept');
+    const good = '{"key":"r/b","value":"1"}\n';
+    const wrong: readonly (readonly [string | Uint8Array, string])[] = [
+      [`${good}{"key":"r/a","Value":"new"}\n`, 'given:2: unknown field "Value"'],
+      [`${good}{"key":"r/a","valeu":"new"}\n`, 'given:2: unknown field "valeu"'],
+      ['{"Key":"r/a","Value":"new"}\n', 'given:1: unknown field "Key"'],
+      [`${good}{"key":"r/a"}\n`, 'given:2: no value'],
+      [`${good}{"key":"r/a","value":null}\n`, 'given:2: value is null'],
+      ['keys:\n- key: r/b\n  value: 1\n- key: r/a\n  value:\n', 'given:4: value is null'],
+      [`${good}{"key":"r/a","value":"2"}\n${good}`, 'given:3: key r/b stands in line 1 already'],
+      [Buffer.from('{"key":"r/a","value":"Zo\xeb"}\n', 'latin1'), 'given:1: no UTF-8'],
+      [Buffer.from('keys:\n- key: r/a\n  value: Zo\xeb\n', 'latin1'), 'given:3: no UTF-8'],
+      ['{"key":"r/a","value_base64":"abcde"}\n', 'no base64'],
+      ['r/a:\n  b: 1\n', 'is no text'],
+      ['', 'given: no keys: the file is empty'],
+      ['A=1\nB=a b # c\n', 'given:2: programs do not agree'],
+    ];
+    for (const [content, why] of wrong) {
+      const { code, stderr } = await take(content);
+      expect({ code, says: stderr.includes(why), stderr }).toEqual({ code: 3, says: true, stderr });
+    }
+    const listed = await run(process.execPath, [program, 'get', 'r/', '--prefix', '-w', 'jsonl'], { env: env() });
+    expect((await take(listed.stdout)).stderr).toContain('use `export`');
+    expect(await values('r/')).toEqual({ a: 'kept' });
+  });
+
+  it('lines of standard input are text of a file too', () => {
+    const given = (words: readonly string[], input: string | Uint8Array): ReturnType<typeof spawnSync> =>
+      spawnSync(process.execPath, [program, ...words], { env: { ...process.env, ...env() }, input });
+    expect(given(['txn'], '\ufeffversion("t/a") = "0"\n\nput t/a 1\n\n\n').status).toBe(0);
+    expect(given(['shell'], '\ufeffput t/b 2').status).toBe(0);
+    const wide = given(['txn'], Buffer.from('\ufeff\n\n\n', 'utf16le'));
+    expect([wide.status, String(wide.stderr)]).toEqual([3, 'Error: standard input is UTF-16: save the file as UTF-8\n']);
+    const cut = given(['txn'], '\n\nput t/a 3');
+    expect([cut.status, String(cut.stderr)]).toEqual([3, expect.stringContaining('each of the three sections ends with an empty line')]);
+    // A value is no text.
+    expect(given(['put', 't/c'], '\ufeff').status).toBe(0);
+    expect(String(given(['get', 't/', '--prefix', '--print-value-only'], '').stdout)).toBe('1\n2\n\ufeff\n');
+  });
+
+  it('reads pipes by name', () => {
+    const line = `printf '{"key":"pipe/a","value":"1"}\\n' | "${process.execPath}" "${program}" import /dev/stdin`;
+    const { status, stderr } = spawnSync('sh', ['-c', line], { env: { ...process.env, ...env() }, encoding: 'utf8' });
+    expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+  });
+
+  it('changes more keys than a transaction has comparisons', async () => {
+    const file = (value: string): string => Array.from({ length: 300 }, (_, i) => `{"key":"many/${i}","value":"${value}"}\n`).join('');
+    expect(await take(file('one'))).toMatchObject({ code: 0 });
+    expect((await take(file('two'))).stdout).toContain('created 0, changed 300');
+  });
+
+  it('keeps its leases alive until it is done', async () => {
+    const far = await farAway(member.endpoint, 60);
+    const value = 'v'.repeat(400_000);
+    const lines = Array.from(
+      { length: 40 },
+      (_, i) => `{"key":"leased/${String(i).padStart(3, '0')}","value":"${value}","lease":"1f","ttl":1}\n`,
+    );
+    writeFileSync(join(place.dir, 'leased'), lines.join(''));
+    const began = performance.now();
+    const ran = await run(process.execPath, [program, 'import', join(place.dir, 'leased')], {
+      env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
+    });
+    far.close();
+    expect(ran).toMatchObject({ code: 0, stderr: '' });
+    expect(performance.now() - began).toBeGreaterThan(4000);
+  });
+
+  it('goes on when the revision of its plan is compacted', async () => {
+    const far = await farAway(member.endpoint, 20);
+    const keys = 2000;
+    writeFileSync(join(place.dir, 'long'), Array.from({ length: keys }, (_, i) => `{"key":"long/${i}","value":"1"}\n`).join(''));
+    let compacted: Promise<unknown> | undefined;
+    const ran = await run(process.execPath, [program, 'import', join(place.dir, 'long')], {
+      env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
+      onLine: (line) => {
+        if (line.startsWith('plan as of'))
+          compacted = client.put('long-ago', '').then(({ header }) => client.compact(header?.revision ?? 0, { physical: true }));
+      },
+    });
+    await compacted;
+    far.close();
+    expect(ran).toMatchObject({ code: 0, stderr: '' });
+    expect(ran.stdout).toContain(`created ${keys}, changed 0`);
+  });
+});

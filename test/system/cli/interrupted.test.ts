@@ -1,0 +1,87 @@
+// Commands that bring many keys to what they should be, killed at any moment: nothing is lost on the way, and run again they end where they should.
+import { spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type Client, connect, op } from '../../../src/client/index.ts';
+import { oneMember, program, scratch } from '../../support/member.ts';
+
+/** Enough for a command to be at work for a while, in transactions of a hundred. */
+const keys = 3000;
+const kills = Number(process.env['TSETCD_KILLS'] ?? 3);
+const name = (i: number): string => String(i).padStart(5, '0');
+
+let member: Awaited<ReturnType<typeof oneMember>>;
+let client: Client;
+const place = scratch();
+
+beforeAll(async () => {
+  member = await oneMember();
+  client = connect({ endpoints: [member.endpoint] });
+});
+afterAll(() => client.close());
+
+async function fill(prefix: string, value: (i: number) => string): Promise<void> {
+  for (let at = 0; at < keys; at += 100) {
+    const puts = Array.from({ length: 100 }, (_, i) => op.put(prefix + name(at + i), value(at + i)));
+    await client
+      .txn()
+      .then(...puts)
+      .commit();
+  }
+}
+
+async function pairs(prefix: string): Promise<Map<string, string>> {
+  const { kvs } = await client.get(prefix, { prefix: true });
+  return new Map(kvs.map((kv) => [Buffer.from(kv.key).toString().slice(prefix.length), Buffer.from(kv.value).toString()]));
+}
+
+/** Starts a command; as soon as it has written for the `n`-th time it is killed. Resolves with whether it ended by itself before. */
+async function killedAt(words: readonly string[], n: number): Promise<boolean> {
+  const child = spawn(process.execPath, [program, ...words], {
+    env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
+    stdio: 'ignore',
+  });
+  const ended = new Promise<number | null>((resolve) => child.once('exit', resolve));
+  const stop = new AbortController();
+  void (async () => {
+    let revisions = 0;
+    for await (const _ of client.watch('', { prefix: true, signal: stop.signal })) if (++revisions === n) child.kill('SIGKILL');
+  })().catch(() => undefined);
+  const code = await ended;
+  stop.abort();
+  return code === 0;
+}
+
+/** Kills it after more and more of its work, looking at what is there each time; then lets it end. */
+async function throughKills(words: readonly string[], look: () => Promise<void>): Promise<void> {
+  for (let i = 0; i < kills; i++) {
+    await killedAt(words, 1 + ((i * 7) % (keys / 100)));
+    await look();
+  }
+  expect(await killedAt(words, Infinity), words.join(' ')).toBe(true);
+}
+
+it('rename, copy, apply and rollback end where they should', { timeout: 600_000 }, async () => {
+  await fill('a/', (i) => `v${i}`);
+  const wanted = await pairs('a/');
+  await throughKills(['rename', 'a/', 'b/'], async () => {
+    const [from, to] = await Promise.all([pairs('a/'), pairs('b/')]);
+    // Two reads at two moments, but nobody writes any more: each key is there once.
+    expect(from.size + to.size).toBe(keys);
+  });
+  expect(await pairs('b/')).toEqual(wanted);
+  await throughKills(['copy', 'b/', 'c/'], async () => expect(await pairs('b/')).toEqual(wanted));
+  expect(await pairs('c/')).toEqual(wanted);
+
+  const { header } = await client.get('c/');
+  const file = join(place.dir, 'wanted.jsonl');
+  const lines = Array.from({ length: keys }, (_, i) => JSON.stringify({ key: `c/${name(i + 500)}`, value: `w${i}` }));
+  writeFileSync(file, lines.join('\n'));
+  await throughKills(['apply', '-f', file, '--prune=c/'], async () => expect((await pairs('c/')).size).toBeGreaterThanOrEqual(keys - 500));
+  expect(await pairs('c/')).toEqual(new Map(lines.map((_, i) => [name(i + 500), `w${i}`])));
+  await throughKills(['rollback', 'c/', `--to=${header?.revision}`], async () => {
+    for (const [key, value] of await pairs('c/')) expect([wanted.get(key), `w${Number(key) - 500}`]).toContain(value);
+  });
+  expect(await pairs('c/')).toEqual(wanted);
+});

@@ -1,0 +1,173 @@
+// What flags choose of an answer, before a member of ours and before a real etcd.
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.ts';
+import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const pod = readFileSync(join(import.meta.dirname, '../../data/kubernetes/deployment.bin'));
+
+describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  const place = scratch();
+
+  beforeAll(async () => {
+    member = await oneMember({ kind });
+    client = connect({ endpoints: [member.endpoint] });
+  });
+  afterAll(() => client.close());
+  const tsetcd = (words: readonly string[], more: Readonly<Record<string, string>> = {}): Promise<Ran> =>
+    run(process.execPath, [program, ...words], {
+      cwd: place.dir,
+      env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir, ...more },
+    });
+  const out = async (...words: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await tsetcd(words);
+    expect([code, stderr]).toEqual([0, '']);
+    return stdout;
+  };
+  const editor = (name: string, lines: string): string => {
+    const file = join(place.dir, name);
+    writeFileSync(file, `#!/bin/sh\n${lines}\n`);
+    chmodSync(file, 0o755);
+    return file;
+  };
+
+  it('shows what values say', async () => {
+    await client.put('said/json', '{"n":12345678901234567890,"2":1,"1":2}');
+    await client.put('said/pod', pod);
+    await client.put('said/text', 'plain');
+    expect(await out('get', 'said/json', '--decode=json')).toBe('said/json\n{\n  "n": 12345678901234567890,\n  "2": 1,\n  "1": 2\n}\n');
+    expect(await out('get', 'said/pod', '--decode=auto', '--print-value-only')).toMatch(/^apiVersion: apps\/v1\nkind: Deployment\n/);
+    expect(await out('get', 'said/json', '--decode=auto', '-w', 'json')).toContain('"value":{"n":12345678901234567890,"2":1,"1":2}');
+    const lines = (await out('get', 'said/', '--prefix', '--decode=auto', '-w', 'jsonl')).trim().split('\n');
+    expect(lines.map((line) => (JSON.parse(line) as { value: { kind?: string } }).value.kind)).toEqual([
+      undefined,
+      'Deployment',
+      undefined,
+    ]);
+    expect(await out('get', 'said/json', '--decode=auto', '-w', 'yaml')).toContain(
+      '    value:\n      n: 12345678901234567890\n      "2": 1\n',
+    );
+  });
+
+  it('shows as it is what cannot be decoded, and says so once', async () => {
+    for (const name of ['a', 'b']) await client.put(`odd/${name}`, 'no json');
+    const ran = await tsetcd(['get', 'odd/', '--prefix', '--decode=json']);
+    expect([ran.code, ran.stdout]).toEqual([0, 'odd/a\nno json\nodd/b\nno json\n']);
+    expect(ran.stderr).toMatch(/^hint: what cannot be decoded is shown as it is: no JSON: .*\n$/);
+    expect((await tsetcd(['get', 'odd/', '--prefix', '--decode=json', '--keys-only'])).stderr).toBe('');
+    expect((await tsetcd(['get', 'odd/a', '--decode=jason'])).code).toBe(4);
+    expect((await tsetcd(['get', 'odd/a', '--decode=json', '--raw'])).code).toBe(128);
+    expect((await tsetcd(['get', 'odd/a', '--decode=json', '-w', 'protobuf'])).code).toBe(4);
+  });
+
+  it('reads values by a .proto file', async () => {
+    writeFileSync(join(place.dir, 'shop.proto'), 'package shop; message Order { string name = 1; } message Other {}');
+    await client.put('order', Buffer.from('0a03637570', 'hex'));
+    expect(await out('get', 'order', '--proto-file=shop.proto', '--proto-type=Order')).toBe('order\nname: cup\n');
+    const several = await tsetcd(['get', 'order', '--proto-file=shop.proto']);
+    expect([several.code, several.stderr]).toEqual([
+      128,
+      'Error: shop.proto: the schema has several messages: name one of shop.Order, shop.Other\n',
+    ]);
+    expect((await tsetcd(['get', 'order', '--proto-file=none.proto'])).stderr).toContain('none.proto: no such file or directory');
+    expect((await tsetcd(['get', 'order', '--decode=proto'])).code).toBe(128);
+  });
+
+  it('follows what values say', async () => {
+    await client.put('followed', '{"a":1}');
+    await client.put('followed', '{"a":2}');
+    await client.delete('followed');
+    const words = ['watch', 'followed', '--rev=1', '--prev-kv', '--count=3', '--for=30s', '--decode=auto', '-w', 'jsonl'];
+    const events = (await out(...words))
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line) as Record<string, { value?: unknown }>);
+    expect(events.map((e) => [e['prev_kv']?.value, e['kv']?.value])).toEqual([
+      [undefined, { a: 1 }],
+      [{ a: 1 }, { a: 2 }],
+      [{ a: 2 }, undefined],
+    ]);
+  });
+
+  it('compares what values say', async () => {
+    for (const [key, value] of [
+      ['old/same', '{"a": 1}'],
+      ['new/same', '{"a":1}'],
+      ['old/list', '{"a":[1,2,3]}'],
+      ['new/list', '{"a":[1,9,3]}'],
+      ['new/more', 'one\ntwo'],
+    ] as const)
+      await client.put(key, value);
+    const ran = await tsetcd(['diff', 'old/', 'new/', '--decode=auto']);
+    expect([ran.code, ran.stdout]).toEqual([
+      1,
+      [
+        ...['~ list', '      {', '        "a": [', '          1,', '    -     2,', '    +     9,', '          3', '        ]', '      }'],
+        ...['+ more', '    + one', '    + two', ''],
+      ].join('\n'),
+    ]);
+    expect((await tsetcd(['diff', 'old/same', 'new/same', '--decode=json'])).code).toBe(0);
+    await client.put('new/pod', Buffer.concat([pod, Buffer.from([0x7a, 0])]));
+    await client.put('old/pod', pod);
+    expect((await tsetcd(['diff', 'old/pod', 'new/pod', '--decode=auto'])).stdout).toContain('only in bytes that are not decoded');
+  });
+
+  it('edits what a value says', async () => {
+    const change = editor('change', 'cp "$1" seen; sed -i s/1/7/ "$1"');
+    await client.put('edited', '{"a":1,"b":[]}');
+    expect(await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: change })).toMatchObject({ code: 0, stdout: 'OK\n' });
+    expect(await client.getText('edited')).toBe('{"a":7,"b":[]}');
+    expect(readFileSync(join(place.dir, 'seen'), 'utf8')).toBe('{\n  "a": 1,\n  "b": []\n}\n');
+    const spoilt = await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: editor('spoil', 'echo "{" > "$1"') });
+    expect([spoilt.code, spoilt.stderr]).toEqual([1, expect.stringMatching(/^Your text is in .*\nError: nothing was written: no JSON: /)]);
+    await client.put('edited-pod', pod);
+    const refused = await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: change });
+    expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining('kubectl edit')]);
+    expect(Buffer.from((await client.getOne('edited-pod'))?.value ?? []).equals(pod)).toBe(true);
+    expect(await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: 'true' })).toMatchObject({ code: 0 });
+  });
+
+  it('gives rows and columns', async () => {
+    await client.put('row/a', '=1+1');
+    await client.put('row/b', 'x,\ty\n');
+    await client.put('row/c', Buffer.from([0xff]));
+    const [a, b, c] = (await client.get('row/', { prefix: true })).kvs.map((kv) => kv.modRevision);
+    expect(await out('get', 'row/', '--prefix', '-w', 'csv')).toBe(
+      [
+        'key,value,version,createRevision,modRevision,lease',
+        ...[`row/a,'=1+1,1,${a},${a},`, `row/b,"x,\ty\n",1,${b},${b},`, `row/c,base64:/w==,1,${c},${c},`, ''],
+      ].join('\n'),
+    );
+    expect(await out('get', 'row/', '--prefix', '-w', 'csv', '--columns=size,key')).toBe('size,key\n4,row/a\n5,row/b\n1,row/c\n');
+    expect(await out('get', 'row/', '--prefix', '--columns=key,mod_revision,value')).toBe(
+      `row/a\t${a}\t=1+1\nrow/b\t${b}\t"x,\\ty\\n"\nrow/c\t${c}\t"\\xff"\n`,
+    );
+    expect(await out('get', 'row/a', '--columns=key,size', '-w', 'grid')).toMatch(/KEY +│ SIZE .*\n.*\n│ row\/a │ 4 /);
+    expect(await out('watch', 'row/', '--prefix', `--rev=${a}`, '--count=1', '-w', 'csv', '--columns=key')).toBe('event,key\nPUT,row/a\n');
+    expect(await out('endpoint', 'status', '-w', 'csv')).toMatch(/^endpoint,ID,version,.*\n127\.0\.0\.1:\d+,[0-9a-f]+,3\.[^\n]+\n$/);
+    expect(await out('member', 'list', '-w', 'csv')).toContain(',started,default,');
+    expect((await tsetcd(['get', 'row/a', '--columns=colour'])).stderr).toContain('createRevision, modRevision');
+    expect((await tsetcd(['get', 'row/a', '--columns=key', '-w', 'json'])).code).toBe(4);
+  });
+
+  it('picks parts of an answer', async () => {
+    await client.put('part/a', '{"port":80}');
+    await client.put('part/b', '{"port":8080}');
+    const get = ['get', 'part/', '--prefix'];
+    expect(await out(...get, '--jsonpath={.kvs[*].key}')).toBe('part/a part/b');
+    expect(await out(...get, '--decode=auto', '--jsonpath={range .kvs[*]}{.key} {.value.port}{"\\n"}{end}')).toBe(
+      'part/a 80\npart/b 8080\n',
+    );
+    expect(await out(...get, '--decode=auto', '--jsonpath={.kvs[?(@.value.port>80)].key}')).toBe('part/b');
+    expect(await out('member', 'list', '-w', 'jsonpath={.members[0].name}')).toBe('default');
+    expect((await tsetcd([...get, '--jsonpath={.kvs'])).code).toBe(128);
+    const template = '{{range .kvs}}{{.key}} {{.value.port}}\n{{end}}{{.count}}';
+    expect(await out(...get, '--decode=auto', `--template=${template}`)).toBe('part/a 80\npart/b 8080\n2');
+    expect(await out('endpoint', 'status', '-w', 'go-template={{range .}}{{.Status.version}}{{end}}')).toMatch(/^3\.\d+\.\d+$/);
+    expect((await tsetcd([...get, '--template={{nothing}}'])).stderr).toMatch(/^Error: --template: there is no function nothing: /);
+  });
+});

@@ -1,0 +1,139 @@
+// `cluster rescue`: what is left of a cluster without a majority goes on with the newest log, all of it; and nothing else is changed.
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { byLog, entriesBeyond, type Survivor } from '../../../src/server/offline/survivor.ts';
+import { rpc } from '../../../src/client/index.ts';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { freePorts, MemberProcess, program, reference, run } from '../../support/member.ts';
+import { nobody } from '../../support/nobody.ts';
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+
+/** Names and bytes of all files. */
+function digest(dir: string): string {
+  const hash = createHash('sha256');
+  for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1)))
+    if (entry.isFile()) hash.update(entry.name).update(readFileSync(join(entry.parentPath, entry.name)));
+  return hash.digest('hex');
+}
+
+const rescue = (...words: readonly string[]) => run(process.execPath, [program, 'cluster', 'rescue', ...words]);
+
+describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
+  it('goes on with all that the newest log holds, and only when nobody else is there', async () => {
+    const c = await ProcessCluster.start({ kinds: [kind, kind, kind] });
+    try {
+      const leader = await c.leader();
+      const [one, two] = c.members.filter((m) => m !== leader);
+      if (one === undefined || two === undefined) throw new Error('three members');
+      await c.client(leader).put('acknowledged', 'yes');
+      await one.stop();
+      const served = await rescue(one.options.dataDir, '--yes');
+      expect([served.code, served.stdout]).toEqual([1, '']);
+      expect(served.stderr).toMatch(/^Error: the cluster has a leader, says m\d at http/);
+
+      // On the leader's disk, and nobody is left who could have it committed.
+      await two.stop('SIGKILL');
+      await expect(c.client(leader).put('on its way', 'yes', { timeoutMs: 3000 })).rejects.toThrow();
+      const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes');
+      expect(running.stderr).toMatch(new RegExp(`^Error: (the cluster has a leader, says )?${leader.options.name} at http`));
+      await leader.stop('SIGKILL');
+
+      const dirs = c.members.map((m) => m.options.dataDir);
+      const before = dirs.map(digest);
+      const look = await rescue(...dirs, '--dry-run');
+      expect(look).toMatchObject({ code: 0, stderr: '' });
+      expect(look.stdout).toMatch(new RegExp(`  ${leader.options.name}: log up to index \\d+ of term \\d+, the newest`));
+      expect(look.stdout).toContain('m0, m1, m2 are a majority');
+      expect(look.stdout).toMatch(/also its end \(\d+ entr(y|ies)\), of which it did not know yet whether a majority had it/);
+      const unasked = await rescue(...dirs);
+      expect([unasked.code, unasked.stderr]).toEqual([
+        1,
+        'Error: nothing was done, and nobody is there to ask: --yes says that it is meant\n',
+      ]);
+      expect(dirs.map(digest)).toEqual(before);
+
+      expect(await rescue(...dirs, '--yes')).toMatchObject({ code: 0, stderr: '' });
+      const own = c.members.indexOf(leader);
+      expect(dirs.map(digest).filter((d, i) => d === before[i])).toHaveLength(2);
+      expect(digest(`${leader.options.dataDir}.before-rescue`)).toBe(before[own]);
+      await leader.start();
+      expect((await c.client(leader).members()).map((m) => m.name)).toEqual([leader.options.name]);
+      expect(await c.client(leader).getText('acknowledged')).toBe('yes');
+      expect(await c.client(leader).getText('on its way')).toBe('yes');
+      await leader.stop();
+      await leader.start();
+      await c.client(leader).put('after', 'yes');
+    } finally {
+      await c.remove();
+    }
+  });
+});
+
+describe('a cluster that serves without the member whose directory is given', { timeout: 120_000 }, () => {
+  it('is left alone when it wants a login, and when its client URLs lead nowhere', async () => {
+    for (const args of [[], ['--advertise-client-urls', `http://${nobody}`]]) {
+      const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args });
+      try {
+        const client = c.client(c.member(0));
+        if (args.length === 0) {
+          await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+          await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+          await client.call(rpc.Auth.authEnable, {});
+        }
+        const { dataDir } = c.member(2).options;
+        await c.member(2).stop();
+        const before = digest(dataDir);
+        const { code, stdout } = await rescue(dataDir, '--yes');
+        expect([code, stdout.includes('is ready'), digest(dataDir)]).toEqual([1, false, before]);
+      } finally {
+        await c.remove();
+      }
+    }
+  });
+});
+
+it.each(kinds)('a cluster of %s that moved while the member was away is left alone', { timeout: 120_000 }, async (kind) => {
+  const c = await ProcessCluster.start({ kinds: [kind, kind, kind] });
+  const moved: MemberProcess[] = [];
+  try {
+    const away = c.member(2);
+    await away.stop();
+    const staying = [c.member(0), c.member(1)];
+    const ports = await freePorts(4);
+    for (const [i, m] of staying.entries())
+      await c.client(m).call(rpc.Cluster.memberUpdate, { ID: await c.id(m), peerURLs: [`http://127.0.0.1:${ports[2 * i]}`] });
+    for (const [i, m] of staying.entries()) {
+      await m.stop();
+      const [peerPort = 0, clientPort = 0] = ports.slice(2 * i);
+      moved.push(new MemberProcess({ ...m.options, peerPort, advertisedPeerPort: peerPort, clientPort }));
+    }
+    for (const m of moved) m.spawn();
+    for (const m of moved) await m.ready();
+    const before = digest(away.options.dataDir);
+    const { code, stderr } = await rescue(away.options.dataDir, '--yes');
+    expect([code, digest(away.options.dataDir)]).toEqual([1, before]);
+    expect(stderr).toContain(`another member: somebody connects to http://127.0.0.1:${away.options.peerPort}`);
+  } finally {
+    for (const m of moved) await m.stop('SIGKILL');
+    await c.remove();
+  }
+});
+
+describe('of several logs', () => {
+  const log = (...terms: readonly number[]): Survivor => ({
+    ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
+    lastTerm: terms.at(-1) ?? 0,
+    lastIndex: terms.length,
+    termAt: (index) => terms[index - 1],
+  });
+  it('the highest term counts, then the length; what only others have is counted', () => {
+    const [old, short, long] = [log(1, 1, 2, 2, 2, 2), log(1, 1, 3), log(1, 1, 3, 3)];
+    expect([old, short, long].sort(byLog)).toEqual([long, short, old]);
+    expect(entriesBeyond(long, old)).toBe(4);
+    expect(entriesBeyond(long, short)).toBe(0);
+    expect(entriesBeyond(long, long)).toBe(0);
+  });
+});

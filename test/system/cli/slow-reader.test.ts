@@ -1,0 +1,43 @@
+// A range is read as of one revision: somebody who takes his time with it gets all of it, whatever is compacted meanwhile.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { connect, op, type Client } from '../../../src/client/index.ts';
+import { oneMember, program } from '../../support/member.ts';
+
+let member: Awaited<ReturnType<typeof oneMember>>;
+let client: Client;
+const keys = 2000;
+
+beforeAll(async () => {
+  member = await oneMember();
+  client = connect(member.endpoint);
+  // More than what a command keeps for a slow reader before it stops reading.
+  const value = 'v'.repeat(10_000);
+  for (let i = 0; i < keys; i += 100)
+    await client
+      .txn()
+      .then(...Array.from({ length: 100 }, (_, j) => op.put(`slow/${i + j}`, value)))
+      .commit();
+}, 60_000);
+afterAll(() => client.close());
+
+it.each([
+  ['get', 'slow/', '--prefix'],
+  ['get', 'slow/', '--prefix', '-w', 'fields'],
+  ['export', 'slow/'],
+  ['diff', 'slow/', 'none/'],
+])('%s %s', { timeout: 60_000 }, async (...words) => {
+  const child = spawn(process.execPath, [program, ...words, '--command-timeout=30s'], {
+    env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const ended = new Promise((resolve) => child.once('close', resolve));
+  await once(child.stdout, 'readable');
+  const { header } = await client.put('elsewhere', '');
+  await client.compact(header?.revision ?? 0, { physical: true });
+  let text = '';
+  child.stdout.on('data', (d: Buffer) => (text += d.toString('latin1')));
+  expect(await ended).toBe(words[0] === 'diff' ? 1 : 0);
+  expect(text.match(words[0] === 'diff' ? /^- \d+$/gm : /slow\/\d+\b/g)?.length).toBe(keys);
+});

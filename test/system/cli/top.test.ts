@@ -1,0 +1,100 @@
+// `top`: once for programs and pipes, and live on a terminal.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect, rpc } from '../../../src/client/index.ts';
+import { type MemberProcess, oneMember, program, type Ran, reference, run } from '../../support/member.ts';
+import { Terminal } from '../../support/terminal.ts';
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+
+describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  let busy = true;
+  let work: Promise<void>;
+
+  beforeAll(async () => {
+    member = await oneMember({ kind });
+    client = connect(member.endpoint);
+    await client.grantLease(600);
+    work = (async () => {
+      for (let i = 0; busy; i++) {
+        await client.put('hot/\x1b[31mkey', 'x');
+        await client.put(`jobs/${i % 100}/state`, 'x');
+        await client.get('read');
+      }
+    })();
+  });
+  afterAll(async () => {
+    busy = false;
+    await work;
+    client.close();
+  });
+  const top = (...words: readonly string[]): Promise<Ran> =>
+    run(process.execPath, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=1s', ...words]);
+
+  it('tells requests, times and hot keys to programs', async () => {
+    const { code, stdout } = await top('-w=json');
+    expect(code).toBe(0);
+    const load = JSON.parse(stdout) as {
+      leases: number;
+      members: { role: string; requests: Record<string, number>; readMs: number; writeMs: number; syncMs: number; watchers: number }[];
+      changes: { keys: { name: string; changesPerSecond: number }[]; prefixes: { name: string }[] };
+    };
+    const [first] = load.members;
+    expect([load.leases, first?.role, first?.watchers]).toEqual([1, 'leader', 1]);
+    for (const n of [first?.requests['get'], first?.requests['put'], first?.readMs, first?.writeMs, first?.syncMs])
+      expect(n).toBeGreaterThan(0);
+    expect(first?.requests['txn']).toBe(0);
+    expect(load.changes.keys[0]?.name).toBe('hot/\x1b[31mkey');
+    expect(load.changes.prefixes.map((p) => p.name)).toEqual(['jobs/']);
+  });
+
+  it('prints one interval into a pipe, names harmlessly, and those below a prefix alone', async () => {
+    const { stdout } = await top();
+    expect(stdout).toMatch(/^members: 1 {2}revision: \d+ {2}leases: 1\n\nmember +role +get\/s/);
+    expect(stdout).toContain('"hot/\\x1b[31mkey"');
+    expect(stdout).not.toContain('\x1b');
+    const jobs = await top('--prefix=jobs/', '--once');
+    expect(jobs.stdout).toContain('jobs/');
+    expect(jobs.stdout).not.toContain('hot/');
+  });
+
+  it('goes on at a terminal until q, halts at p, and leaves the terminal as it was', async () => {
+    const t = new Terminal([process.execPath, program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms']);
+    try {
+      await t.see('\x1b[?1049h');
+      await t.see('hot/\\x1b[31mkey');
+      await t.see('every 0.5 s');
+      t.type('p');
+      await t.see('paused');
+      t.type('p');
+      await t.see('every 0.5 s');
+      t.type('q');
+      await t.see('\x1b[?1049l');
+      expect(await t.exit).toBe(0);
+      // Drawn over what was there: a page that is cleared first flickers.
+      expect(t.text).not.toContain('\x1b[2J');
+      // It has 100 columns: the least missed figure gives way.
+      expect([t.text.includes('get/s'), t.text.includes('other/s')]).toEqual([true, false]);
+    } finally {
+      t.end();
+    }
+  });
+});
+
+it('says so when a user may not see all changes', { timeout: 120_000 }, async () => {
+  const member = await oneMember({ args: ['--bcrypt-cost=4'] });
+  const client = connect(member.endpoint);
+  try {
+    for (const name of ['root', 'alice']) await client.call(rpc.Auth.userAdd, { name, password: 'x' });
+    await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(rpc.Auth.authEnable, {});
+    const { code, stdout } = await run(process.execPath, [
+      ...[program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms', '--user=alice:x'],
+    ]);
+    expect([code, stdout]).toEqual([0, expect.stringContaining('changes are not seen: ')]);
+  } finally {
+    client.close();
+    await member.remove();
+  }
+});

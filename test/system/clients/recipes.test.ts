@@ -1,0 +1,173 @@
+// Queues, barriers, locks and services that a Go program shares with ours: etcd's own recipes and name resolver on the other side.
+import * as grpc from '@grpc/grpc-js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import {
+  Barrier,
+  connect,
+  DoubleBarrier,
+  listService,
+  PriorityQueue,
+  Queue,
+  registerGrpcResolver,
+  registerService,
+  RWMutex,
+  Session,
+  type Client,
+} from '../../../src/client/index.ts';
+import { startMember } from '../../../src/server/embed.ts';
+import { goRecipes as program, GoSide } from '../../support/go-recipes.ts';
+import { oneMember, until } from '../../support/member.ts';
+
+/** Either server, so that neither program relies on what only one does. */
+async function serve(kind: 'tsetcd' | 'etcd'): Promise<{ readonly endpoint: string; close(): Promise<void> }> {
+  if (kind === 'etcd') {
+    const etcd = await oneMember({ kind });
+    return { endpoint: etcd.endpoint, close: () => etcd.remove() };
+  }
+  const member = await startMember({ listen: true });
+  return { endpoint: member.endpoints[0]!.replace('http://', ''), close: () => member.close() };
+}
+
+describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
+  'with a Go program (skipped where scripts/reference.mjs has not built it), on %s',
+  (kind) => {
+    let member: Awaited<ReturnType<typeof serve>>;
+    let client: Client;
+    let session: Session;
+    let go: GoSide;
+    beforeAll(async () => {
+      member = await serve(kind);
+      client = connect({ endpoints: [member.endpoint] });
+      session = await Session.create(client);
+      go = new GoSide(program!, member.endpoint);
+    });
+    afterAll(async () => {
+      await go.end();
+      await session.close();
+      client.close();
+      await member.close();
+    });
+    const count = async (prefix: string): Promise<number> => (await client.get(prefix, { prefix: true, countOnly: true })).count;
+
+    it('a queue: each takes what the other put, in order, and waits for it', async () => {
+      const queue = new Queue(client, 'q');
+      const waiting = go.run('dequeue', 'q');
+      await queue.enqueue('from-ours');
+      expect(await waiting).toBe('from-ours');
+      const ours = queue.dequeue();
+      await go.run('enqueue', 'q', 'from-go');
+      expect((await ours).text).toBe('from-go');
+      for (const [i, put] of [(v: string) => queue.enqueue(v), (v: string) => go.run('enqueue', 'q', v)].entries()) await put(`v${i}`);
+      expect([await go.run('dequeue', 'q'), (await queue.dequeue()).text]).toEqual(['v0', 'v1']);
+      // What somebody of ours works on is no item for Go.
+      await queue.enqueue('taken');
+      const item = await queue.take(session);
+      const next = go.run('dequeue', 'q');
+      await queue.enqueue('free');
+      expect(await next).toBe('free');
+      await item.done();
+    });
+
+    it('a queue by priority: one order for both', async () => {
+      const queue = new PriorityQueue(client, 'p');
+      await Promise.all([
+        ...[5, 1, 5].map((p) => queue.enqueue(`ours-${p}`, p)),
+        ...['5', '1', '0'].map((p) => go.run('enqueue-by-priority', 'p', `go-${p}`, p)),
+      ]);
+      const order: number[] = [];
+      for (let i = 0; i < 3; i++)
+        order.push(Number((await queue.dequeue()).text.slice(-1)), Number((await go.run('dequeue-by-priority', 'p')).slice(-1)));
+      expect(order).toEqual([0, 1, 1, 5, 5, 5]);
+    });
+
+    it('barriers: each holds the other up', async () => {
+      const barrier = new Barrier(client, 'b');
+      await barrier.hold();
+      await expect(go.run('hold', 'b')).rejects.toThrow('key already exists');
+      const theirs = go.run('wait', 'b');
+      await barrier.release();
+      await theirs;
+      await go.run('hold', 'b');
+      const ours = barrier.wait();
+      await go.run('release', 'b');
+      await ours;
+    });
+
+    it.each([
+      ['ours last', true],
+      ['theirs last', false],
+    ])('a double barrier: in and out together, %s', async (_name, oursLast) => {
+      const name = `d-${String(oursLast)}`;
+      const double = new DoubleBarrier(session, name, 2);
+      const [enter, leave] = [
+        [() => go.run('enter', name, '2'), () => double.enter()],
+        [() => go.run('leave', name), () => double.leave()],
+      ].map((both) => (oursLast ? both : both.reverse())) as [(() => Promise<unknown>)[], (() => Promise<unknown>)[]];
+      const first = enter[0]!();
+      await until('the first to wait', async () => (await count(`${name}/waiters/`)) === 1);
+      await Promise.all([first, enter[1]!()]);
+      await Promise.all(leave.map((l) => l()));
+      expect(await count(name)).toBe(0);
+    });
+
+    it('a read-write lock: readers together, writers alone', async () => {
+      const ours = new RWMutex(session, 'l');
+      await Promise.all([ours.readLock(), go.run('read-lock', 'l')]);
+      await ours.unlock();
+      const writing = ours.lock();
+      await until('our writer to wait', async () => (await count('l/write/')) === 1);
+      await go.run('unlock', 'l');
+      await writing;
+      let theirs = false;
+      const next = go.run('lock', 'l').then(() => (theirs = true));
+      await until('their writer to wait', async () => (await count('l/write/')) === 2);
+      expect(theirs).toBe(false);
+      await ours.unlock();
+      await next;
+      const reading = ours.readLock();
+      await until('our reader to wait', async () => (await count('l/read/')) === 1);
+      await go.run('unlock', 'l');
+      await reading;
+      await ours.unlock();
+    });
+
+    it('a Go program that is killed while it holds a lock lets ours in', async () => {
+      const killed = new GoSide(program!, member.endpoint, 2);
+      await killed.run('lock', 'k');
+      const ours = new RWMutex(session, 'k');
+      const waiting = ours.lock();
+      await killed.end('SIGKILL');
+      await waiting;
+      await ours.unlock();
+    });
+
+    it('services: each finds and calls the other by name', async () => {
+      // The member itself answers health checks.
+      const address = member.endpoint;
+      const registration = await registerService(client, 'ours', address, { metadata: { zone: 'a' } });
+      expect(JSON.parse(await go.run('list', 'ours'))).toEqual({ [`ours/${address}`]: { Addr: address, Metadata: { zone: 'a' } } });
+      expect(await go.run('call', 'ours')).toBe('SERVING');
+      await registration.close();
+      expect(JSON.parse(await go.run('list', 'ours'))).toEqual({});
+
+      registerGrpcResolver(grpc, client);
+      const caller = new grpc.Client('etcd:///theirs', grpc.credentials.createInsecure());
+      const check = (): Promise<Buffer> =>
+        new Promise((resolve, reject) => {
+          const same = (b: Buffer): Buffer => b;
+          const options = { deadline: Date.now() + 30_000 };
+          const metadata = new grpc.Metadata({ waitForReady: true });
+          caller.makeUnaryRequest('/grpc.health.v1.Health/Check', same, same, Buffer.alloc(0), metadata, options, (error, answer) =>
+            error === null ? resolve(answer!) : reject(error),
+          );
+        });
+      // Before anybody serves: the call waits for the first endpoint.
+      const early = check();
+      const served = await go.run('serve', 'theirs');
+      expect(await listService(client, 'theirs')).toEqual([{ address: served, metadata: { by: 'go' } }]);
+      expect([...(await early)]).toEqual([8, 1]);
+      expect([...(await check())]).toEqual([8, 1]);
+      caller.close();
+    });
+  },
+);

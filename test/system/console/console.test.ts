@@ -1,0 +1,583 @@
+// The console in a real browser, before a member of ours and before a real etcd.
+import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect, rpc } from '../../../src/client/index.ts';
+import { Authority } from '../../support/certificates.ts';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { freePorts, type MemberProcess, oneMember, program, reference, run, scratch, top, until } from '../../support/member.ts';
+import { browserPath, exactly, openBrowser, openPage, row, startUi, type Ui, type Watched } from './browser.ts';
+
+const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';
+if (required && browserPath === undefined) throw new Error('Chromium is not installed');
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+
+let browser: Browser;
+beforeAll(async () => {
+  if (browserPath !== undefined) browser = await openBrowser();
+});
+afterAll(() => browser?.close());
+
+const value = (page: Page): ReturnType<Page['getByTestId']> => page.getByTestId('value');
+
+describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kind) => {
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  let ui: Ui;
+
+  beforeAll(async () => {
+    member = await oneMember({ kind });
+    client = connect({ endpoints: [member.endpoint] });
+    for (const [key, text] of [
+      ['config/app/name', 'shop'],
+      ['config/app/limits.json', '{"requests":12345678901234567890,"paths":["/a"]}'],
+      ['config/db', 'postgres'],
+      ['services/web', 'here'],
+    ] as const)
+      await client.put(key, text);
+    ui = await startUi(member.endpoint);
+  });
+  afterAll(async () => {
+    await ui?.stop();
+    client?.close();
+  });
+
+  const open = (hash = ''): Promise<Watched> =>
+    openPage(browser, ui.url).then(async (opened) => {
+      await row(opened.page, 'config/').waitFor();
+      if (hash !== '') await opened.page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
+      return opened;
+    });
+  const done = async ({ page, problems }: Watched): Promise<void> => {
+    expect(problems).toEqual([]);
+    await page.context().close();
+  };
+
+  it('shows keys as folders with their numbers, and a value in the form that suits it', async () => {
+    const opened = await open();
+    const { page } = opened;
+    await expect.poll(() => row(page, 'config/').locator('.count').textContent()).toBe('3');
+    await row(page, 'config/').click();
+    await row(page, 'app/').click();
+    await row(page, 'limits.json').click();
+    await expect.poll(() => value(page).textContent()).toBe('{\n  "requests": 12345678901234567890,\n  "paths": [\n    "/a"\n  ]\n}');
+    await page.getByLabel('Show as').selectOption('yaml');
+    await expect.poll(() => value(page).textContent()).toContain('paths:\n  - /a');
+    await page.getByLabel('Show as').selectOption('hex');
+    await expect.poll(() => value(page).textContent()).toContain('7b 22 72 65 71 75 65 73');
+    // The address leads back to the key.
+    await page.reload();
+    await page.getByRole('heading', { name: 'config/app/limits.json' }).waitFor();
+    await done(opened);
+  });
+
+  it('can be used by the keyboard alone', async () => {
+    const opened = await open();
+    const { page } = opened;
+    await page.getByRole('tree').focus();
+    for (const key of ['ArrowDown', 'ArrowRight']) await page.keyboard.press(key);
+    await row(page, 'db').waitFor();
+    for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
+    await expect.poll(() => value(page).textContent()).toBe('postgres');
+    await page.keyboard.press('/');
+    await page.keyboard.type('web');
+    await page.keyboard.press('Enter');
+    await page.getByRole('button', { name: exactly('services/web') }).waitFor();
+    await done(opened);
+  });
+
+  it('finds keys and values while it looks', async () => {
+    const opened = await open();
+    const { page } = opened;
+    await page.getByLabel('Search', { exact: true }).fill('POST');
+    await page.getByLabel('in values too').check();
+    await page.getByLabel('ignore case').check();
+    await page.keyboard.press('Enter');
+    await page.getByRole('button', { name: 'Search', exact: true }).click();
+    await page.getByRole('button', { name: exactly('config/db') }).click();
+    await expect.poll(() => value(page).textContent()).toBe('postgres');
+    await page.getByLabel('How to compare').selectOption('glob');
+    await page.getByLabel('Search', { exact: true }).fill('config/*/n?me');
+    await page.getByRole('button', { name: 'Search', exact: true }).click();
+    await page.getByRole('button', { name: exactly('config/app/name') }).waitFor();
+    expect(await page.locator('.finds li').count()).toBe(1);
+    await done(opened);
+  });
+
+  it('writes a key only when nobody else did meanwhile', async () => {
+    await client.put('edited', 'one\r\ntwo\r\n');
+    const opened = await open('#keys/edited');
+    const { page } = opened;
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
+    await page.getByLabel('Value', { exact: true }).fill('one\nTWO\n');
+    await page.getByRole('button', { name: 'Review' }).click();
+    await page.locator('.diff .added', { hasText: 'TWO' }).waitFor();
+    await client.put('edited', 'somebody else');
+    await page.getByRole('button', { name: 'Save' }).click();
+    await page.getByText('Somebody changed this key').waitFor();
+    expect(await client.getText('edited')).toBe('somebody else');
+    await page.locator('.diff .removed', { hasText: 'somebody else' }).waitFor();
+    await page.getByRole('button', { name: 'Write mine over it' }).click();
+    await expect.poll(() => value(page).textContent()).toContain('TWO');
+    // The line ends are those that were there.
+    expect(await client.getText('edited')).toBe('one\r\nTWO\r\n');
+    await client.delete('edited');
+    await done(opened);
+  });
+
+  it('refuses a text that is not what it was', async () => {
+    const opened = await open(`#keys/${encodeURIComponent('config/app/limits.json')}`);
+    const { page } = opened;
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
+    await page.getByLabel('Value', { exact: true }).fill('{"requests":');
+    await page.getByRole('button', { name: 'Review' }).click();
+    await page.getByRole('alert').waitFor();
+    expect(await page.getByRole('button', { name: 'Save' }).count()).toBe(0);
+    await done(opened);
+  });
+
+  it('shows what a key was, and brings it back', async () => {
+    for (const text of ['first', 'second', 'third']) await client.put('old', text);
+    const opened = await open('#keys/old');
+    const { page } = opened;
+    await page.getByRole('tab', { name: 'History' }).click();
+    const rows = page.locator('.history tbody tr');
+    await expect.poll(() => rows.count()).toBe(3);
+    await rows.nth(1).getByRole('button').first().click();
+    await page.locator('.diff .removed', { hasText: 'first' }).waitFor();
+    await page.locator('.diff .added', { hasText: 'second' }).waitFor();
+    await rows.nth(1).getByRole('button').first().click();
+    await rows.nth(2).getByRole('button', { name: 'Restore' }).click();
+    await page.getByRole('dialog').locator('.diff .removed', { hasText: 'third' }).waitFor();
+    await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
+    await expect.poll(() => rows.count()).toBe(4);
+    expect(await client.getText('old')).toBe('first');
+    await client.delete('old');
+    await done(opened);
+  });
+
+  it('shows changes as they happen', async () => {
+    const opened = await open();
+    const { page } = opened;
+    await client.put('live-one', '1');
+    await row(page, 'live-one').waitFor();
+    await client.delete('live-one');
+    await row(page, 'live-one').waitFor({ state: 'detached' });
+    await page.getByRole('link', { name: 'Live' }).click();
+    await page.getByLabel('Under prefix').fill('feed/');
+    await client.put('other', 'x');
+    await client.put('feed/a', 'new value');
+    await page.locator('.live li', { hasText: 'new value' }).waitFor();
+    expect(await page.locator('.live li', { hasText: 'other' }).count()).toBe(0);
+    await client.delete('feed/a');
+    await client.delete('other');
+    await done(opened);
+  });
+
+  it('misses no change while it begins to look for something else', async () => {
+    const opened = await open('#live');
+    const { page } = opened;
+    await client.put('feed/first', 'x');
+    await page.locator('.live li', { hasText: 'feed/first' }).waitFor();
+    // The next feed asks only after another change.
+    await page.exposeFunction('between', () => client.put('feed/between', 'x').then(() => undefined));
+    await page.evaluate(`
+      const { send } = WebSocket.prototype;
+      WebSocket.prototype.send = function (question) { void between().then(() => send.call(this, question)); };
+    `);
+    await page.getByLabel('Under prefix').fill('feed/');
+    await page.locator('.live li', { hasText: 'feed/between' }).waitFor();
+    await client.delete('feed/', { prefix: true });
+    await done(opened);
+  });
+
+  it('counts a lease down, and shows who holds a lock', async () => {
+    const { ID } = await client.grantLease(600);
+    await client.put('leased', 'x', { lease: ID });
+    await client.put(`lock/${ID.toString(16)}`, 'me', { lease: ID });
+    const opened = await open('#keys/leased');
+    const { page } = opened;
+    const left = page.locator('.lease');
+    await expect.poll(() => left.textContent()).toMatch(/expires in 9 min/);
+    const before = await left.textContent();
+    await expect.poll(() => left.textContent()).not.toBe(before);
+    await page.getByRole('link', { name: 'Leases' }).click();
+    await page.getByRole('heading', { name: exactly('lock') }).waitFor();
+    await page.getByRole('button', { name: 'Revoke' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Revoke' }).click();
+    await expect.poll(() => client.getOne('leased')).toBeUndefined();
+    await done(opened);
+  });
+
+  it('keeps text text, in the page and in exports', async () => {
+    const odd = [
+      ['odd/<img src=x onerror=alert(1)>', '<script>alert(2)</script>'],
+      ['odd/"><svg onload=alert(3)>', "=cmd|' /C calc'!A0"],
+      ['odd/\u202etxt.exe', 'bell \u0007 and \u0000'],
+      ['odd/javascript:alert(4)', '{"__proto__":{"a":1}}'],
+    ] as const;
+    for (const [key, text] of odd) await client.put(key, text);
+    const opened = await open();
+    const { page } = opened;
+    await row(page, 'odd/').click();
+    await row(page, '<img src=x onerror=alert(1)>').click();
+    await expect.poll(() => value(page).textContent()).toBe('<script>alert(2)</script>');
+    await row(page, '\\u202etxt.exe').click();
+    await expect.poll(() => value(page).textContent()).toContain('\\x07');
+    expect(await page.locator('img, svg, iframe').count()).toBe(0);
+    await row(page, 'odd/').getByRole('checkbox').click();
+    const [download] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'Export' }).click()]);
+    const lines = readFileSync(await download.path(), 'utf8')
+      .trim()
+      .split('\n');
+    const exported = lines.map((line) => JSON.parse(line) as { key?: string; value?: string }).filter((o) => o.key !== undefined);
+    expect(exported.map((o) => [o.key, o.value]).sort()).toEqual([...odd].map(([k, v]) => [k, v]).sort());
+    await page.getByRole('button', { name: 'Delete', exact: true }).first().click();
+    await page.getByRole('dialog').getByText('Deletes 4 keys').waitFor();
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+    await page.getByText('4 keys deleted').waitFor();
+    await expect.poll(async () => (await client.get('odd/', { prefix: true, countOnly: true })).count).toBe(0);
+    await done(opened);
+  });
+
+  it('shows bytes that are no text, and takes them from a file', async () => {
+    const opened = await open();
+    const { page } = opened;
+    const bytes = Buffer.from([0xff, 0, 1, 0x80, 10, 13]);
+    await client.put(bytes, bytes);
+    await row(page, '\\xff\\x00\\x01\\x80\\x0a\\x0d').click();
+    await expect.poll(() => value(page).textContent()).toContain('ff 00 01 80 0a 0d');
+    const file = Buffer.from([1, 2, 0xfe, 13, 10]);
+    await page.locator('input[type=file]').setInputFiles({ name: 'x', mimeType: 'application/octet-stream', buffer: file });
+    await page.getByText('The bytes differ').waitFor();
+    await page.getByRole('button', { name: 'Save' }).click();
+    await expect.poll(async () => Buffer.from((await client.getBytes(bytes)) ?? []).equals(file)).toBe(true);
+    await client.delete(bytes);
+    await done(opened);
+  });
+
+  it('says of one key only that it has changed, and why a file did not take its place', async () => {
+    await client.put('noticed', 'one');
+    const opened = await open('#keys/noticed');
+    const { page } = opened;
+    await expect.poll(() => value(page).textContent()).toContain('one');
+    await client.put('noticed', 'two');
+    await page.getByText('Changed meanwhile').waitFor();
+    await page.locator('input[type=file]').setInputFiles({ name: 'x', mimeType: 'text/plain', buffer: Buffer.from('mine') });
+    await page.getByText('Somebody changed this key').waitFor();
+    await page.locator('.diff .removed', { hasText: 'two' }).waitFor();
+    expect(await client.getText('noticed')).toBe('two');
+    await page.getByRole('button', { name: 'Discard mine' }).click();
+    await expect.poll(() => value(page).textContent()).toContain('two');
+    await row(page, 'services/').click();
+    await row(page, 'web').click();
+    await expect.poll(() => value(page).textContent()).toContain('here');
+    expect(await page.getByText('Changed meanwhile').count()).toBe(0);
+    await client.delete('noticed');
+    await done(opened);
+  });
+
+  it('reads what programs have stored as protobuf', async () => {
+    await client.put('registry/pods/web', readFileSync(join(top, 'test/data/kubernetes/pod.bin')));
+    await client.put('orders/1', Buffer.from([0x0a, 3, 0x5a, 0x6f, 0x65, 0x10, 0x96, 1]));
+    const opened = await open(`#keys/${encodeURIComponent('registry/pods/web')}`);
+    const { page } = opened;
+    await expect.poll(() => value(page).textContent()).toContain('apiVersion: v1\nkind: Pod\n');
+    await page.evaluate(`location.hash = '#keys/orders%2F1'`);
+    await page.getByLabel('Show as').selectOption('proto');
+    const schema = 'syntax = "proto3"; message Other { } message Order { string name = 1; int64 amount = 2; }';
+    await page.getByLabel('The .proto file').setInputFiles({ name: 'o.proto', mimeType: 'text/plain', buffer: Buffer.from(schema) });
+    await page.getByLabel('Message').selectOption('Order');
+    await expect.poll(() => value(page).textContent()).toBe('name: Zoe\namount: 150\n');
+    await client.delete('registry/pods/web');
+    await client.delete('orders/1');
+    await done(opened);
+  });
+
+  it('says which alarm is raised and what helps', async () => {
+    const { header } = await client.status();
+    const memberID = header?.memberId ?? 0n;
+    const opened = await open('#cluster');
+    const { page } = opened;
+    await page.getByText('Everything is well.').waitFor();
+    for (const [alarm, name] of [
+      [1, 'no-space'],
+      [2, 'corrupt'],
+    ] as const) {
+      await client.call(rpc.Maintenance.alarm, { action: 1, alarm, memberID });
+      const finding = page.locator(`[data-kind="${name}"]`);
+      await finding.getByRole('button', { name: 'Clear the alarm' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Clear the alarm' }).click();
+      await finding.waitFor({ state: 'detached' });
+    }
+    expect(await client.alarms()).toEqual([]);
+    await done(opened);
+  });
+
+  it('lets a user see what its roles allow, and no more', async () => {
+    const root = { name: 'root', password: 'secret' };
+    await client.call(rpc.Auth.userAdd, { ...root });
+    await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(rpc.Auth.roleAdd, { name: 'reader' });
+    const perm = { permType: 0 as const, key: Buffer.from('config/'), rangeEnd: Buffer.from('config0') };
+    await client.call(rpc.Auth.roleGrantPermission, { name: 'reader', perm });
+    await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'pass' });
+    await client.call(rpc.Auth.userGrantRole, { user: 'ann', role: 'reader' });
+    await client.call(rpc.Auth.userAdd, { name: 'bob', password: 'pass' });
+    await client.call(rpc.Auth.authEnable, {});
+    const admin = connect({ endpoints: [member.endpoint], username: root.name, password: root.password });
+    try {
+      const opened = await openPage(browser, ui.url);
+      const { page } = opened;
+      const login = async (name: string, password: string): Promise<void> => {
+        await page.getByLabel('User').fill(name);
+        await page.getByLabel('Password').fill(password);
+        await page.getByRole('button', { name: 'Log in' }).click();
+      };
+      await login('ann', 'wrong');
+      await page.getByRole('alert').waitFor();
+      await login('ann', 'pass');
+      await row(page, 'config/').waitFor();
+      await row(page, 'db').click();
+      await expect.poll(() => value(page).textContent()).toBe('postgres');
+      expect(await row(page, 'services/').count()).toBe(0);
+      // Nobody is offered what would be refused.
+      for (const name of ['Edit', 'Delete', 'New key']) expect(await page.getByRole('button', { name, exact: true }).count()).toBe(0);
+      await page.getByRole('link', { name: 'Users' }).click();
+      await page.getByText('Only users with the role root see this.').waitFor();
+      await page.getByRole('button', { name: 'Log out' }).click();
+      await login('bob', 'pass');
+      await page.getByText('No role of bob lets it read keys').waitFor();
+      await done(opened);
+    } finally {
+      await admin.call(rpc.Auth.authDisable, {});
+      admin.close();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('a cluster that loses a member', () => {
+  it.each(kinds)('of %s goes on being shown, and the page says what is wrong', async (kind) => {
+    const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind] });
+    const ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
+    try {
+      const { page, problems } = await openPage(browser, ui.url);
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      await page.getByText('Everything is well.').waitFor();
+      await cluster.member(2).stop('SIGKILL');
+      await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is gone' }).waitFor();
+      await page.locator('[data-kind="quorum-at-risk"]').waitFor();
+      await cluster.member(1).stop('SIGKILL');
+      await page.locator('[data-kind="no-leader"]').waitFor();
+      expect(problems).toEqual([]);
+    } finally {
+      await ui.stop();
+      await cluster.remove();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('a member that also advertises the address of another, as behind a load balancer,', () => {
+  it.each(kinds)('is not mistaken for it: %s', async (kind) => {
+    const cluster = await ProcessCluster.start({ kinds: [kind, kind] });
+    const [first] = cluster.members as [MemberProcess];
+    const add = async (url: string): Promise<void> => {
+      const added = { peerURLs: [url] };
+      // For its first seconds, etcd holds a cluster for unhealthy.
+      await until('a new member', () =>
+        cluster
+          .client(first)
+          .call(rpc.Cluster.memberAdd, added)
+          .catch(() => undefined),
+      );
+    };
+    let ui: Ui | undefined;
+    try {
+      const joined = await cluster.joiner('m2', kind, add, ['--advertise-client-urls', first.url]);
+      await joined.start();
+      ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
+      const { page } = await openPage(browser, ui.url);
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      await page.getByText('Everything is well.').waitFor();
+      await joined.stop('SIGKILL');
+      await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is gone' }).waitFor();
+      await page.getByLabel('Actions: m2').selectOption('Remove');
+      await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+      expect(await page.getByLabel('Actions: m2').getByText('Defragment').count()).toBe(0);
+    } finally {
+      await ui?.stop();
+      await cluster.remove();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('a proxy of etcd’s protocol', () => {
+  // It lists itself in place of the members.
+  it('is no member that is down', async () => {
+    const member = await oneMember();
+    const [port = 0] = await freePorts(1);
+    const address = `127.0.0.1:${port}`;
+    const flags = ['--endpoints', member.endpoint, '--listen-addr', address, '--advertise-client-url', address];
+    const proxy = spawn(process.execPath, [program, 'grpc-proxy', 'start', ...flags], { stdio: 'ignore' });
+    let ui: Ui | undefined;
+    try {
+      ui = await startUi(address);
+      const { page } = await openPage(browser, ui.url);
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      await page.getByText('Everything is well.').waitFor();
+    } finally {
+      await ui?.stop();
+      proxy.kill();
+      await member.remove();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('the console of a member itself', () => {
+  it('is open on its own machine until there are users, and then to them', async () => {
+    const [port = 0] = await freePorts(1);
+    const url = `http://127.0.0.1:${port}`;
+    const member = await oneMember({ args: ['--console-listen-urls', url] });
+    const client = connect({ endpoints: [member.endpoint] });
+    try {
+      await client.put('config/a', 'seen');
+      const { page, problems } = await openPage(browser, url);
+      await row(page, 'a').click();
+      await expect.poll(() => value(page).textContent()).toBe('seen');
+      await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+      await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+      await client.call(rpc.Auth.authEnable, {});
+      await page.goto(url);
+      await page.getByLabel('User').fill('root');
+      await page.getByLabel('Password').fill('secret');
+      await page.getByRole('button', { name: 'Log in' }).click();
+      await row(page, 'a').waitFor();
+      await page.getByRole('link', { name: 'Users' }).click();
+      await page
+        .getByRole('heading', { name: exactly('root') })
+        .first()
+        .waitFor();
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      await page.getByText('Everything is well.').waitFor();
+      await page.getByRole('button', { name: 'Log out' }).click();
+      await page.getByLabel('Password').waitFor();
+      expect(problems).toEqual([]);
+    } finally {
+      client.close();
+      await member.remove();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('whatever people are called', () => {
+  it('is text in the page: members, users, roles', async () => {
+    const name = '<b>m</b>"><svg>';
+    const member = await oneMember({ name });
+    const client = connect({ endpoints: [member.endpoint] });
+    const ui = await startUi(member.endpoint);
+    try {
+      await client.call(rpc.Auth.roleAdd, { name: '<img src=x onerror=alert(2)>' });
+      await client.call(rpc.Auth.userAdd, { name: '<script>alert(3)</script>', password: 'x' });
+      const { page, problems } = await openPage(browser, ui.url);
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      await page.getByRole('cell', { name }).first().waitFor();
+      await page.getByRole('link', { name: 'Users' }).click();
+      await page.getByRole('heading', { name: '<script>alert(3)</script>' }).waitFor();
+      await page.getByRole('heading', { name: '<img src=x onerror=alert(2)>' }).waitFor();
+      expect(await page.locator('img, svg, b').count()).toBe(0);
+      expect(problems).toEqual([]);
+    } finally {
+      await ui.stop();
+      client.close();
+      await member.remove();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('for others', () => {
+  it('is served by TLS, and to users of the cluster', async () => {
+    const place = scratch();
+    const member = await oneMember();
+    const client = connect({ endpoints: [member.endpoint] });
+    const files = new Authority(join(place.dir, 'authority')).issue('ui', { san: 'IP:127.0.0.1' });
+    const refused = await run(process.execPath, [program, '--endpoints', member.endpoint, 'ui', '--listen', '0.0.0.0:0']);
+    expect(refused.code).toBe(128);
+    expect(refused.stderr).toContain('can be reached from other machines');
+    const ui = await startUi(member.endpoint, ['--login', '--listen-cert', files.cert, '--listen-key', files.key]);
+    try {
+      expect(ui.url).toMatch(/^https:\/\/127\.0\.0\.1:\d+\/$/);
+      const { page, problems } = await openPage(browser, ui.url);
+      const login = async (): Promise<void> => {
+        await page.getByLabel('User').fill('root');
+        await page.getByLabel('Password').fill('secret');
+        await page.getByRole('button', { name: 'Log in' }).click();
+      };
+      await page.getByText('This console is for users of the cluster, and the cluster has none').waitFor();
+      await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+      await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+      await client.call(rpc.Auth.authEnable, {});
+      // Whether there are users is asked for now and then only.
+      await expect
+        .poll(async () => {
+          await page.reload();
+          return page.getByLabel('User').or(page.getByRole('alert')).first().getAttribute('name');
+        })
+        .toBe('username');
+      await login();
+      await page.getByRole('tree').waitFor();
+      // All tabs share one connection: of others there would be six.
+      expect(await page.evaluate(`performance.getEntriesByType('navigation')[0].nextHopProtocol`)).toBe('h2');
+      expect(problems).toEqual([]);
+    } finally {
+      await ui.stop();
+      client.close();
+      await member.remove();
+      place.remove();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('for everybody', () => {
+  it.each(['light', 'dark'] as const)('each view is fit for screen readers, and can be read: %s', async (colorScheme) => {
+    const member = await oneMember();
+    const client = connect({ endpoints: [member.endpoint] });
+    const ui = await startUi(member.endpoint);
+    const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+    try {
+      const { ID } = await client.grantLease(600);
+      await client.put('folder/leased', 'x', { lease: ID });
+      await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'x' });
+      const { page, problems } = await openPage(browser, ui.url);
+      await page.emulateMedia({ colorScheme });
+      await row(page, 'leased').click();
+      await value(page).waitFor();
+      const look = async (view: string): Promise<void> => {
+        await page.evaluate(axe);
+        const found = (await page.evaluate('axe.run()')) as { violations: { id: string; nodes: { html: string }[] }[] };
+        expect(found.violations.map((v) => [view, v.id, ...v.nodes.map((n) => n.html)])).toEqual([]);
+      };
+      await look('Keys');
+      await page.getByRole('button', { name: 'Edit', exact: true }).click();
+      await look('Edit');
+      await page.keyboard.press('Escape');
+      for (const [view, ready] of [
+        ['Live', 'Changes appear here'],
+        ['Leases', '1 lease'],
+        ['Cluster', 'Everything is well.'],
+        ['Users', 'May this user'],
+      ] as const) {
+        await page.getByRole('link', { name: view }).click();
+        await page.getByText(ready).first().waitFor();
+        await look(view);
+      }
+      expect(problems).toEqual([]);
+    } finally {
+      await ui.stop();
+      client.close();
+      await member.remove();
+    }
+  });
+});

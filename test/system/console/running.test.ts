@@ -1,0 +1,261 @@
+// Changes of many keys whose page, connection or cluster goes while they are under way.
+import { createServer } from 'node:net';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect, op } from '../../../src/client/index.ts';
+import { freePorts, type MemberProcess, oneMember } from '../../support/member.ts';
+import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
+import { kinds } from './stage.ts';
+import { listen, Way } from './way.ts';
+
+/** Machines that run all tests at once take their time. */
+const patient = { timeout: 30_000 };
+/** So many keys take dozens of transactions, which a slow way to the cluster makes last. */
+const [folders, keysOfEach] = [60, 100];
+const all = folders * keysOfEach;
+const slowMs = 25;
+/** With this delay, a change lasts until another page has stopped it, however busy the machine is. */
+const slowerMs = 250;
+
+/** Writes the same keys at the same revisions, whatever their values. */
+async function fill(client: Client, value: string): Promise<void> {
+  for (let i = 0; i < folders; i++)
+    await client
+      .txn()
+      .then(...Array.from({ length: keysOfEach }, (_, k) => op.put(`many/${i}/${k}`, value)))
+      .commit();
+}
+const count = async (client: Client): Promise<number> => (await client.get('many/', { prefix: true, countOnly: true })).count;
+
+const choose = async (page: Page, action: string): Promise<void> => {
+  await row(page, 'many/').getByRole('button', { name: 'Actions' }).click();
+  await page.getByRole('menuitem', { name: action }).click();
+};
+const progress = (page: Page): Promise<void> =>
+  page
+    .getByRole('dialog')
+    .getByRole('button', { name: /^[1-9].* of 6,000…/ })
+    .waitFor();
+
+/** Begins to delete the folder, and resolves when some of its keys are gone. */
+async function beginDeletion(page: Page): Promise<void> {
+  await choose(page, 'Delete');
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Type many/').fill('many/');
+  await dialog.getByRole('button', { name: 'Delete' }).click();
+  await progress(page);
+}
+
+let browser: Browser;
+beforeAll(async () => {
+  if (browserPath !== undefined) browser = await openBrowser();
+});
+afterAll(() => browser?.close());
+
+describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (kind) => {
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  /** Between the console and its cluster, and between the browser and the console. */
+  let [inner, outer] = [new Way(), new Way()];
+  let close: () => Promise<void>;
+  let address: URL;
+  beforeAll(async () => {
+    member = await oneMember({ kind });
+    client = connect({ endpoints: [member.endpoint] });
+    // The only folder there is would be opened at once.
+    await client.put('other', '');
+    [inner, outer] = [new Way(), new Way()];
+    const near = createServer(inner.to(member.options.clientPort));
+    const ui = await startUi(`127.0.0.1:${await listen(near)}`);
+    address = new URL(ui.url);
+    const far = createServer(outer.to(Number(address.port)));
+    address.port = String(await listen(far));
+    close = async () => {
+      outer.close(far);
+      await ui.stop();
+      inner.close(near);
+    };
+  });
+  afterAll(async () => {
+    await close?.();
+    client?.close();
+    await member?.remove();
+  });
+
+  it('whose connection died ends before it is undone', async () => {
+    await fill(client, 'x');
+    const { page } = await openPage(browser, address.href);
+    await row(page, 'many/').waitFor();
+    inner.delayMs = slowMs;
+    await beginDeletion(page);
+    outer.lose('/api/carryOut');
+    // Nor does the server hear that its user gives it up.
+    await page.route('**/api/stop', (route) => route.abort());
+    await page.getByRole('dialog').getByRole('button', { name: 'Stop' }).click();
+    await page.getByRole('button', { name: 'Undo', exact: true }).click();
+    await page.getByText(/keys? brought back/).waitFor(patient);
+    inner.delayMs = 0;
+    expect(await count(client)).toBe(all);
+    await page.context().close();
+  });
+
+  it('whose page is gone is seen, stopped and undone from another', async () => {
+    await fill(client, 'y');
+    const first = await openPage(browser, address.href);
+    await row(first.page, 'many/').waitFor();
+    inner.delayMs = slowMs;
+    await beginDeletion(first.page);
+    inner.delayMs = slowerMs;
+    outer.lose('/api/carryOut');
+    await first.page.context().close();
+    const { page, problems } = await openPage(browser, address.href);
+    const bar = page.locator('.undo', { hasText: 'Another page deletes keys' });
+    await bar.filter({ hasText: 'many/' }).waitFor();
+    await bar.getByRole('button', { name: 'Stop' }).click();
+    await bar.waitFor({ state: 'detached' });
+    const left = await count(client);
+    expect(left).toBeGreaterThan(0);
+    inner.delayMs = 0;
+    await page.getByRole('button', { name: 'Undo', exact: true }).click();
+    await page.getByText(/keys? brought back/).waitFor(patient);
+    expect(await count(client)).toBe(all);
+    expect(problems).toEqual([]);
+    await page.context().close();
+  });
+
+  it('whose page was closed is undone from the next one', async () => {
+    await fill(client, 'z');
+    const first = await openPage(browser, address.href);
+    await row(first.page, 'many/').waitFor();
+    inner.delayMs = slowMs;
+    await beginDeletion(first.page);
+    await first.page.context().close();
+    const { page, problems } = await openPage(browser, address.href);
+    const bar = page.locator('.undo', { hasText: 'The deletion stopped halfway' });
+    await bar.filter({ hasText: 'many/' }).waitFor(patient);
+    inner.delayMs = 0;
+    const left = await count(client);
+    expect(left).toBeGreaterThan(0);
+    expect(left).toBeLessThan(all);
+    await bar.getByRole('button', { name: 'Undo' }).click();
+    await page.getByText(/keys? brought back/).waitFor(patient);
+    expect(await count(client)).toBe(all);
+    expect(problems).toEqual([]);
+    await page.context().close();
+  });
+
+  it('whose page is loaded again can be finished, and undone even after another reload', async () => {
+    await fill(client, 'z');
+    const { page } = await openPage(browser, address.href);
+    await row(page, 'many/').waitFor();
+    inner.delayMs = slowMs;
+    await beginDeletion(page);
+    // The browser asks whether the page may go.
+    page.removeAllListeners('dialog').on('dialog', (dialog) => void dialog.accept());
+    await page.reload();
+    const bar = page.locator('.undo', { hasText: 'many/' });
+    await bar.getByText('The deletion stopped halfway').waitFor(patient);
+    inner.delayMs = 0;
+    await bar.getByRole('button', { name: 'Finish' }).click();
+    await bar.getByText('6,000 keys deleted').waitFor(patient);
+    expect(await count(client)).toBe(0);
+    await page.reload();
+    await bar.getByText('6,000 keys deleted').waitFor();
+    await bar.getByRole('button', { name: 'Undo' }).click();
+    await bar.getByText('6,000 keys brought back').waitFor(patient);
+    expect(await count(client)).toBe(all);
+    await page.context().close();
+  });
+
+  it('is like a renaming, which the next page takes back when the first was closed', async () => {
+    await fill(client, 'z');
+    const first = await openPage(browser, address.href);
+    await row(first.page, 'many/').waitFor();
+    inner.delayMs = slowMs;
+    await choose(first.page, 'Rename…');
+    const rename = first.page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true });
+    await first.page.getByLabel('New beginning').fill('moved/');
+    await rename.click();
+    await first.page.getByText('6,000 keys will be renamed').waitFor(patient);
+    await rename.click();
+    await progress(first.page);
+    await first.page.context().close();
+    const { page, problems } = await openPage(browser, address.href);
+    const bar = page.locator('.undo', { hasText: 'many/ → moved/' });
+    await bar.getByText('The renaming stopped halfway').waitFor(patient);
+    inner.delayMs = 0;
+    expect(await count(client)).toBeLessThan(all);
+    await bar.getByRole('button', { name: 'Undo' }).click();
+    await bar.getByText(/keys? brought back/).waitFor(patient);
+    expect(await count(client)).toBe(all);
+    expect(problems).toEqual([]);
+    await page.context().close();
+  });
+
+  it('that soon ends is not mentioned in other tabs', async () => {
+    await client.put('brief', '');
+    const [{ page }, other] = [await openPage(browser, address.href), await openPage(browser, address.href)];
+    const heard: string[] = [];
+    other.page.on('websocket', (socket) => socket.on('framereceived', ({ payload }) => heard.push(String(payload))));
+    await other.page.reload();
+    await row(other.page, 'brief').waitFor();
+    // For this tab, no time passes.
+    await other.page.clock.install();
+    await other.page.clock.pauseAt(Date.now() + 60_000);
+    await other.page.evaluate(`globalThis.said = [];
+      new MutationObserver(() => said.push(document.querySelector('.undos').textContent))
+        .observe(document.querySelector('.undos'), { subtree: true, childList: true });`);
+    inner.delayMs = slowMs;
+    await row(page, 'brief').getByRole('button', { name: 'Actions' }).click();
+    await page.getByRole('menuitem', { name: 'Delete' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+    await page.getByText('1 key deleted').waitFor();
+    inner.delayMs = 0;
+    const at = (): number => heard.findIndex((line) => line.includes('"running"'));
+    await expect.poll(() => at() >= 0 && heard.length > at() + 1).toBe(true);
+    expect(await other.page.evaluate('said')).toEqual([]);
+    for (const one of [page, other.page]) await one.context().close();
+  });
+});
+
+describe.skipIf(browserPath === undefined).each(kinds)('another %s cluster', (kind) => {
+  it.each(['its own id', 'the same id'])('with %s gets none of the changes that were meant for the first', async (id) => {
+    const [port = 0, otherPort = 0] = await freePorts(2);
+    const first = await oneMember({ kind, advertisedPeerPort: port });
+    const second = await oneMember({ kind, advertisedPeerPort: id === 'the same id' ? port : otherPort });
+    const [here, there] = [first, second].map(({ endpoint }) => connect({ endpoints: [endpoint] }));
+    if (here === undefined || there === undefined) throw new Error('unreachable');
+    const way = new Way();
+    let to = first.options.clientPort;
+    const server = createServer((near) => way.to(to)(near));
+    const ui = await startUi(`127.0.0.1:${await listen(server)}`);
+    try {
+      // One script has filled both.
+      for (const [client, value] of [
+        [here, 'staging'],
+        [there, 'production'],
+      ] as const) {
+        await client.put('config', value);
+        await fill(client, value);
+      }
+      const ids = await Promise.all([here, there].map(async (client) => (await client.status()).header?.clusterId));
+      expect(ids[0] === ids[1]).toBe(id === 'the same id');
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'many/').waitFor();
+      way.delayMs = slowMs;
+      await beginDeletion(page);
+      to = second.options.clientPort;
+      way.cut();
+      way.delayMs = 0;
+      await page.getByRole('dialog').getByText('reaches another cluster now: nothing was changed').waitFor();
+      expect(await count(there)).toBe(all);
+      await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+      await page.getByRole('alert').filter({ hasText: 'another cluster' }).waitFor();
+    } finally {
+      await ui.stop();
+      way.close(server);
+      for (const client of [here, there]) client.close();
+      await Promise.all([first.remove(), second.remove()]);
+    }
+  });
+});

@@ -1,0 +1,630 @@
+// The page lets some visitors in and tells the others why it does not: new tabs, ended sessions, clusters with and without users, proxies.
+import { createServer, request as httpRequest, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect, rpc } from '../../../src/client/index.ts';
+import { freePorts, type MemberProcess, oneMember } from '../../support/member.ts';
+import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
+
+let browser: Browser;
+let member: MemberProcess & { remove(): Promise<void> };
+let client: Client;
+let consoleUrl: string;
+beforeAll(async () => {
+  if (browserPath === undefined) return;
+  browser = await openBrowser();
+  const [port = 0] = await freePorts(1);
+  consoleUrl = `http://127.0.0.1:${port}`;
+  member = await oneMember({ args: ['--console-listen-urls', consoleUrl, '--bcrypt-cost=4'] });
+  client = connect({ endpoints: [member.endpoint] });
+  await client.put('config/a', 'seen');
+});
+afterAll(async () => {
+  await browser?.close();
+  client?.close();
+});
+
+async function withUsers(work: () => Promise<void>): Promise<void> {
+  const root = { name: 'root', password: 'secret' };
+  await client.call(rpc.Auth.userAdd, root);
+  await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+  await client.call(rpc.Auth.authEnable, {});
+  try {
+    await work();
+  } finally {
+    const admin = connect({ endpoints: [member.endpoint], username: root.name, password: root.password });
+    await admin.call(rpc.Auth.authDisable, {});
+    await admin.call(rpc.Auth.userDelete, { name: 'root' });
+    admin.close();
+  }
+}
+
+async function login(page: Page, name = 'root'): Promise<void> {
+  await page.getByLabel('User').fill(name);
+  await page.getByLabel('Password').fill('secret');
+  await page.getByRole('button', { name: 'Log in' }).last().click();
+}
+
+/** Ends the session on the server. The page does not know it yet. */
+async function endSession(page: Page): Promise<void> {
+  await page.evaluate(async () => {
+    const headers = { 'content-type': 'application/json', authorization: `Bearer ${sessionStorage.getItem('console-token')}` };
+    await fetch('/api/logout', { method: 'POST', headers, body: '{}' });
+  });
+}
+
+describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
+  it('lets in who has its secret, in new tabs too, and nobody else', async () => {
+    const ui = await startUi(member.endpoint);
+    const site = ui.url.replace(/#.*/, '');
+    try {
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'a').waitFor();
+      const [tab] = await Promise.all([
+        page.context().waitForEvent('page'),
+        page.getByRole('link', { name: 'Cluster' }).click({ modifiers: ['Control'] }),
+      ]);
+      await tab.getByText('Everything is well.').waitFor();
+      const stranger = await openPage(browser, site);
+      await stranger.page.getByText('Open the address that the program has printed').waitFor();
+      expect(await stranger.page.getByLabel('Password').count()).toBe(0);
+      const made = await stranger.page.evaluate(async () => {
+        const headers = { 'content-type': 'application/json' };
+        const response = await fetch('/api/login', { method: 'POST', headers, body: '{"name":"nobody","password":"made up"}' });
+        return [response.status, Object.keys((await response.json()) as object)];
+      });
+      expect(made).toEqual([401, ['error', 'reason']]);
+    } finally {
+      await ui.stop();
+    }
+  });
+
+  it('of a program that was started anew goes to the tabs of the one before', async () => {
+    const [port = 0] = await freePorts(1);
+    const args = ['--listen', `127.0.0.1:${port}`];
+    let ui = await startUi(member.endpoint, args);
+    try {
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'a').waitFor();
+      await ui.stop();
+      await page.getByText('The console is not reachable').waitFor();
+      ui = await startUi(member.endpoint, args);
+      await page.getByText('Open the address that the program has printed').waitFor();
+      const tab = await page.context().newPage();
+      await tab.goto(ui.url);
+      await row(tab, 'a').waitFor();
+      await page.getByRole('button', { name: 'Try again' }).click();
+      await page.locator('.banner').waitFor({ state: 'detached' });
+      await row(page, 'a').waitFor();
+    } finally {
+      await ui.stop();
+    }
+  });
+
+  it('of a program for another cluster shows only that one in the tabs of the one before', async () => {
+    const [port = 0] = await freePorts(1);
+    const args = ['--listen', `127.0.0.1:${port}`];
+    const other = await oneMember();
+    const there = connect({ endpoints: [other.endpoint] });
+    await there.put('elsewhere', '');
+    let ui = await startUi(member.endpoint, args);
+    try {
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'a').waitFor();
+      await page.getByRole('button', { name: 'New key' }).click();
+      await page.getByLabel('Key', { exact: true }).fill('meant/for/the/first');
+      await page.getByRole('button', { name: 'Review' }).click();
+      await ui.stop();
+      ui = await startUi(other.endpoint, args);
+      const tab = await page.context().newPage();
+      await tab.goto(ui.url);
+      await row(tab, 'elsewhere').waitFor();
+      await page.getByRole('button', { name: 'Save' }).click();
+      // What was written can still be copied.
+      await page.getByText('reaches another cluster now: nothing was changed').waitFor();
+      await page.getByRole('button', { name: 'Back to editing' }).click();
+      expect(await page.getByLabel('Key', { exact: true }).inputValue()).toBe('meant/for/the/first');
+      await page.keyboard.press('Escape');
+      await page.getByRole('button', { name: 'Discard them' }).click();
+      await page.getByText('the console of another cluster now').waitFor();
+      await row(page, 'elsewhere').waitFor();
+      expect(await row(page, 'a').count()).toBe(0);
+      expect((await there.get('', { prefix: true })).count).toBe(1);
+    } finally {
+      await ui.stop();
+      there.close();
+      await other.remove();
+    }
+  });
+
+  it('of a program that was started anew can be put into the tab of the one before', async () => {
+    const [port = 0] = await freePorts(1);
+    const args = ['--listen', `127.0.0.1:${port}`];
+    let ui = await startUi(member.endpoint, args);
+    try {
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'a').waitFor();
+      await ui.stop();
+      ui = await startUi(member.endpoint, args);
+      await page.getByText('Open the address that the program has printed').waitFor();
+      // Only what is behind the `#` is another: the page is not loaded again.
+      await page.goto(ui.url);
+      await page.locator('.banner').waitFor({ state: 'detached' });
+      await client.put('config/fresh', '');
+      await row(page, 'fresh').waitFor();
+      expect(page.url()).not.toContain('token');
+    } finally {
+      await client.delete('config/fresh');
+      await ui.stop();
+    }
+  });
+
+  it('asks for a login when users are switched on meanwhile, and loses nothing that was being written', async () => {
+    const ui = await startUi(member.endpoint);
+    try {
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'a').click();
+      await page.route('**/api/ticket', (route) => route.abort(), { times: 1 });
+      await page.getByRole('button', { name: 'More' }).click();
+      await page.getByRole('menuitem', { name: 'Download' }).click();
+      const failure = page.locator('.banner');
+      await failure.waitFor();
+      await page.getByRole('button', { name: 'Edit', exact: true }).click();
+      await page.getByLabel('Value', { exact: true }).fill('half a thought');
+      await withUsers(async () => {
+        await page.getByRole('button', { name: 'Review' }).click();
+        await page.getByRole('button', { name: 'Save' }).click();
+        await page.getByRole('heading', { name: 'Log in' }).waitFor();
+        // The editor is still open behind the login.
+        expect(await page.locator('dialog[open]').count()).toBe(2);
+        await login(page);
+        await page.getByTestId('value').filter({ hasText: 'half a thought' }).waitFor();
+        await failure.getByRole('button', { name: 'Close' }).click();
+        expect(await page.locator('.banner').count()).toBe(0);
+      });
+    } finally {
+      await ui.stop();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('a user', () => {
+  it('who gives a change up at the login has not made it afterwards', async () => {
+    const ui = await startUi(member.endpoint);
+    await client.put('config/kept', 'as it was');
+    try {
+      const { page } = await openPage(browser, ui.url);
+      let saves = 0;
+      page.on('request', (request) => void (request.url().endsWith('/api/save') && saves++));
+      await row(page, 'kept').click();
+      await page.getByRole('button', { name: 'Edit', exact: true }).click();
+      await page.getByLabel('Value', { exact: true }).fill('given up');
+      await withUsers(async () => {
+        await page.getByRole('button', { name: 'Review' }).click();
+        await page.getByRole('button', { name: 'Save' }).click();
+        await page.getByRole('dialog', { name: 'Log in' }).getByRole('button', { name: 'Close' }).click();
+        const editor = page.getByRole('dialog');
+        await editor.getByRole('button', { name: 'Back' }).click();
+        await editor.getByRole('button', { name: 'Cancel' }).click();
+        await editor.getByRole('button', { name: 'Discard' }).click();
+        await page.locator('.banner').getByRole('button', { name: 'Log in' }).click();
+        await login(page);
+        await page.getByRole('button', { name: 'Log out' }).waitFor();
+      });
+      expect(saves).toBe(1);
+      expect(await client.getText('config/kept')).toBe('as it was');
+    } finally {
+      await client.delete('config/kept');
+      await ui.stop();
+    }
+  });
+
+  it('makes no change that another one asked for, and can log in again behind an editor', async () => {
+    const ann = { name: 'ann', password: 'secret' };
+    await client.call(rpc.Auth.userAdd, ann);
+    await client.put('config/kept', 'as it was');
+    try {
+      await withUsers(async () => {
+        const { page } = await openPage(browser, consoleUrl);
+        await login(page);
+        await row(page, 'kept').click();
+        await page.getByRole('button', { name: 'Edit', exact: true }).click();
+        await page.getByLabel('Value', { exact: true }).fill('by root');
+        await endSession(page);
+        await page.getByRole('button', { name: 'Review' }).click();
+        await page.getByRole('button', { name: 'Save' }).click();
+        const form = page.getByRole('dialog', { name: 'Log in' });
+        await form.getByRole('button', { name: 'Close' }).click();
+        await page.getByRole('button', { name: 'Back' }).click();
+        await page.getByRole('button', { name: 'Review' }).click();
+        await page.getByRole('button', { name: 'Save' }).click();
+        await form.waitFor();
+        await login(page, 'ann');
+        await page.getByText('root asked for this change, and now ann is logged in: nothing was changed.').waitFor();
+        await page.context().close();
+      });
+      expect(await client.getText('config/kept')).toBe('as it was');
+    } finally {
+      await client.call(rpc.Auth.userDelete, { name: 'ann' });
+      await client.delete('config/kept');
+    }
+  });
+
+  it('whose session ends is asked to log in, though the page only shows changes', async () => {
+    await withUsers(async () => {
+      const { page } = await openPage(browser, consoleUrl);
+      await login(page);
+      await page.getByRole('link', { name: 'Live' }).click();
+      await page.getByText('Changes appear here').waitFor();
+      await endSession(page);
+      await page.getByRole('dialog', { name: 'Log in' }).waitFor();
+      await login(page);
+      await page.locator('.banner').waitFor({ state: 'detached' });
+      await page.context().close();
+    });
+  });
+
+  it('stays logged in until the keys are back that it wants back', async () => {
+    await client.put('wanted', 'here');
+    await withUsers(async () => {
+      const { page } = await openPage(browser, consoleUrl);
+      await login(page);
+      await row(page, 'wanted').getByRole('button', { name: 'Actions' }).click();
+      await page.getByRole('menuitem', { name: 'Delete' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+      let goOn = (): void => undefined;
+      const isHeld = new Promise<void>((resolve) => (goOn = resolve));
+      await page.getByRole('button', { name: 'Undo' }).waitFor();
+      await page.route('**/api/carryOut', async (route) => void (await isHeld, await route.continue()), { times: 1 });
+      await page.getByRole('button', { name: 'Undo' }).click();
+      const logout = page.getByRole('button', { name: 'Log out' });
+      await expect.poll(() => logout.isEnabled()).toBe(false);
+      goOn();
+      await logout.click();
+      await page.getByLabel('Password').waitFor();
+      await page.context().close();
+    });
+    expect(await client.getText('wanted')).toBe('here');
+    await client.delete('wanted');
+  });
+
+  it('logs in and out once for all tabs', async () => {
+    await withUsers(async () => {
+      const { page: first } = await openPage(browser, consoleUrl);
+      const second = await first.context().newPage();
+      await second.goto(consoleUrl);
+      await second.getByLabel('Password').waitFor();
+      await login(first);
+      await row(first, 'a').waitFor();
+      await row(second, 'a').waitFor();
+      const third = await first.context().newPage();
+      await third.goto(consoleUrl);
+      await row(third, 'a').waitFor();
+      await third.getByRole('button', { name: 'Log out' }).click();
+      await third.getByLabel('Password').waitFor();
+      for (const tab of [first, second]) await tab.getByRole('dialog', { name: 'Log in' }).waitFor();
+      await login(second);
+      await first.locator('.banner').waitFor({ state: 'detached' });
+      await row(third, 'a').waitFor();
+      await first.context().close();
+    });
+  });
+
+  it('switches authentication on, and other pages notice it', async () => {
+    const ui = await startUi(member.endpoint);
+    try {
+      const [{ page }, { page: other }] = await Promise.all([openPage(browser, ui.url), openPage(browser, ui.url)]);
+      for (const one of [page, other]) {
+        await one.getByRole('link', { name: 'Users' }).click();
+        await one.getByText('Authentication is off').waitFor();
+      }
+      const dialog = page.getByRole('dialog');
+      await page.getByRole('button', { name: 'New user' }).click();
+      await dialog.getByLabel('User').fill('root');
+      await dialog.getByLabel('Password').fill('secret');
+      await dialog.getByRole('button', { name: 'Add' }).click();
+      await page.getByRole('button', { name: 'Switch authentication on' }).click();
+      await dialog.getByRole('button', { name: 'Switch on' }).click();
+      for (const one of [page, other]) {
+        const form = one.getByRole('dialog', { name: 'Log in' });
+        await form.getByLabel('User').fill('root');
+        await form.getByLabel('Password').fill('secret');
+        await form.getByRole('button', { name: 'Log in' }).click();
+        await one.getByText('Authentication is off').waitFor({ state: 'detached' });
+      }
+      // The address that the program has printed lets its tabs in again.
+      await page.getByRole('button', { name: 'Switch authentication off' }).click();
+      await dialog.getByRole('button', { name: 'Switch off' }).click();
+      await page.getByText('Authentication is off').waitFor();
+      await other.getByRole('link', { name: 'Cluster' }).click();
+      await other.getByText('Everything is well.').waitFor();
+    } finally {
+      const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
+      await admin.call(rpc.Auth.authDisable, {}).catch(() => undefined);
+      admin.close();
+      await client.call(rpc.Auth.userDelete, { name: 'root' });
+      await client.call(rpc.Auth.roleDelete, { role: 'root' });
+      await ui.stop();
+    }
+  });
+
+  it('gets no other user’s rights from another tab', async () => {
+    const ui = await startUi(member.endpoint);
+    await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'secret' });
+    try {
+      await withUsers(async () => {
+        const { page } = await openPage(browser, ui.url);
+        await login(page, 'ann');
+        await page.getByText('No role of ann lets it read keys').waitFor();
+        // A tab in the background notices late what happens in another.
+        await page.evaluate(() => {
+          const wait = setTimeout;
+          Object.assign(globalThis, { setTimeout: (run: () => void, ms: number) => wait(run, ms + 6_000) });
+        });
+        const tab = await page.context().newPage();
+        await tab.goto(ui.url.replace(/#.*/, ''));
+        await tab.getByRole('button', { name: 'Log out' }).click();
+        await login(tab);
+        await row(tab, 'a').waitFor();
+        await page.getByText('You are logged out').waitFor();
+      });
+    } finally {
+      await client.call(rpc.Auth.userDelete, { name: 'ann' });
+      await ui.stop();
+    }
+  });
+
+  it('whose role is taken away is told so, loses no text, and goes on when the role is back', async () => {
+    const ui = await startUi(member.endpoint);
+    const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
+    const range = { key: Buffer.from('config/'), rangeEnd: Buffer.from('config0') };
+    await client.call(rpc.Auth.roleAdd, { name: 'editor' });
+    await client.call(rpc.Auth.roleGrantPermission, { name: 'editor', perm: { permType: 2, ...range } });
+    await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'secret' });
+    const editor = { user: 'ann', role: 'editor' };
+    await client.call(rpc.Auth.userGrantRole, editor);
+    try {
+      await withUsers(async () => {
+        const { page } = await openPage(browser, ui.url);
+        await login(page, 'ann');
+        await row(page, 'a').click();
+        await page.getByRole('button', { name: 'Edit', exact: true }).click();
+        await page.getByLabel('Value', { exact: true }).fill('another thought');
+        await admin.call(rpc.Auth.userRevokeRole, { name: editor.user, role: editor.role });
+        await page.getByRole('button', { name: 'Review' }).click();
+        await page.getByRole('button', { name: 'Save' }).click();
+        await page.getByRole('alert').getByText('permission denied').waitFor();
+        await page.getByText('No role of ann lets it read keys').waitFor();
+        await admin.call(rpc.Auth.userGrantRole, editor);
+        await page.getByText('No role of ann lets it read keys').waitFor({ state: 'detached' });
+        await page.getByRole('button', { name: 'Save' }).click();
+        await page.getByTestId('value').filter({ hasText: 'another thought' }).waitFor();
+      });
+    } finally {
+      await client.call(rpc.Auth.userDelete, { name: 'ann' });
+      await client.call(rpc.Auth.roleDelete, { role: 'editor' });
+      admin.close();
+      await ui.stop();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('rights', () => {
+  it('that a user gets while the page is open show there', async () => {
+    const ui = await startUi(member.endpoint);
+    const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
+    const permit = (client: Client, prefix: string): Promise<unknown> => {
+      const perm = { permType: 0 as const, key: Buffer.from(`${prefix}/`), rangeEnd: Buffer.from(`${prefix}0`) };
+      return client.call(rpc.Auth.roleGrantPermission, { name: 'reader', perm });
+    };
+    await client.put('more/b', '');
+    await client.call(rpc.Auth.roleAdd, { name: 'reader' });
+    await permit(client, 'config');
+    await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'secret' });
+    await client.call(rpc.Auth.userGrantRole, { user: 'ann', role: 'reader' });
+    try {
+      await withUsers(async () => {
+        const { page } = await openPage(browser, ui.url);
+        // What the page does now and then, it does often.
+        await page.evaluate(() => {
+          const every = setInterval;
+          Object.assign(globalThis, { setInterval: (run: () => void, ms: number) => every(run, ms / 50) });
+        });
+        await login(page, 'ann');
+        await row(page, 'a').waitFor();
+        await permit(admin, 'more');
+        await row(page, 'more/').waitFor();
+        await page.context().close();
+      });
+    } finally {
+      await client.call(rpc.Auth.userDelete, { name: 'ann' });
+      await client.call(rpc.Auth.roleDelete, { role: 'reader' });
+      await client.delete('more/b');
+      admin.close();
+      await ui.stop();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('behind a proxy', () => {
+  /** Passes everything below a path on to a console, as proxies do. */
+  async function proxyTo(target: string, path = '', more: Readonly<Record<string, string>> = {}): Promise<Server> {
+    const proxy = createServer((request, response) => {
+      const page = (status: number): void => void response.writeHead(status, { 'content-type': 'text/html' }).end('<html>proxy</html>');
+      if (request.url?.startsWith(`${path}/`) !== true) return page(404);
+      const headers = { ...request.headers, 'x-forwarded-for': '10.0.0.1', ...more };
+      const onward = httpRequest(target + request.url.slice(path.length), { method: request.method, headers }, (answer) => {
+        response.writeHead(answer.statusCode ?? 500, answer.headers);
+        answer.pipe(response);
+      });
+      onward.on('error', () => page(502));
+      response.on('close', () => onward.destroy());
+      request.pipe(onward);
+    });
+    await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    return proxy;
+  }
+
+  /** As nginx does by default: collects an answer, unless the console forbids it, and passes no WebSocket on. It also asks for a password. */
+  async function collectingProxy(target: string): Promise<Server> {
+    const proxy = createServer((request, response) => {
+      if (request.headers.authorization !== `Basic ${Buffer.from('ops:ops').toString('base64')}`) {
+        response.writeHead(401, { 'www-authenticate': 'Basic realm="ops"' }).end();
+        return;
+      }
+      const onward = httpRequest(target + (request.url ?? ''), { method: request.method, headers: request.headers }, (answer) => {
+        const parts: Buffer[] = [];
+        const begin = (): void => void response.writeHead(answer.statusCode ?? 500, answer.headers);
+        if (answer.headers['x-accel-buffering'] === 'no') {
+          begin();
+          answer.pipe(response);
+          return;
+        }
+        answer.on('data', (part: Buffer) => parts.push(part));
+        answer.on('end', () => {
+          begin();
+          response.end(Buffer.concat(parts));
+        });
+      });
+      onward.on('error', () => response.destroy());
+      response.on('close', () => onward.destroy());
+      request.pipe(onward);
+    });
+    proxy.on('upgrade', (_request, socket) => socket.end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n'));
+    await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    return proxy;
+  }
+
+  it('that collects answers and asks for a password, changes are shown when they happen', async () => {
+    const [port = 0] = await freePorts(1);
+    const proxy = await collectingProxy(`http://127.0.0.1:${port}`);
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    const ui = await startUi(member.endpoint, ['--listen', `127.0.0.1:${port}`, '--public-url', url]);
+    try {
+      await withUsers(async () => {
+        const context = await browser.newContext({ httpCredentials: { username: 'ops', password: 'ops' } });
+        const page = await context.newPage();
+        await page.goto(url);
+        await login(page);
+        await row(page, 'a').waitFor();
+        const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
+        await admin.put('behind-a-proxy', '');
+        await row(page, 'behind-a-proxy').waitFor();
+        await admin.delete('behind-a-proxy');
+        admin.close();
+        await context.close();
+      });
+    } finally {
+      proxy.closeAllConnections();
+      proxy.close();
+      await ui.stop();
+    }
+  });
+
+  it('a visitor is nobody until there are users, and then logs in', async () => {
+    const proxy = await proxyTo(consoleUrl);
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    try {
+      const { page } = await openPage(browser, url);
+      await page.getByText('The cluster has no users').waitFor();
+      expect(await page.getByRole('tree').count()).toBe(0);
+      await withUsers(async () => {
+        await page.goto(url);
+        await login(page);
+        await row(page, 'a').waitFor();
+      });
+    } finally {
+      proxy.closeAllConnections();
+      proxy.close();
+    }
+  });
+
+  it('a page below a path of the proxy works, and says when the proxy does not reach the console', async () => {
+    const ui = await startUi(member.endpoint);
+    const { origin, hash, host } = new URL(ui.url);
+    const proxy = await proxyTo(origin, '/tools/etcd');
+    const stranger = await proxyTo(origin, '', { host });
+    const at = (server: Server): string => `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    try {
+      const { page } = await openPage(browser, `${at(proxy)}/tools/etcd/${hash}`);
+      await row(page, 'a').click();
+      await page.getByTestId('value').waitFor();
+      const [file] = await Promise.all([
+        page.waitForEvent('download'),
+        page
+          .getByRole('button', { name: 'More' })
+          .click()
+          .then(() => page.getByRole('menuitem', { name: 'Download' }).click()),
+      ]);
+      expect(await file.failure()).toBeNull();
+      const other = await openPage(browser, `${at(stranger)}/${hash}`);
+      await other.page.getByText('start it with --public-url').waitFor();
+      await ui.stop();
+      await page.getByText('a proxy answered in place of the console: HTTP 502').first().waitFor();
+    } finally {
+      for (const server of [proxy, stranger]) {
+        server.closeAllConnections();
+        server.close();
+      }
+      await ui.stop();
+    }
+  });
+});
+
+describe.skipIf(browserPath === undefined)('an administrator', () => {
+  it('adds a user for one prefix, sees what it may do, and takes that away again', async () => {
+    const ui = await startUi(member.endpoint);
+    try {
+      const { page } = await openPage(browser, ui.url);
+      const dialog = page.getByRole('dialog');
+      await page.getByRole('link', { name: 'Users' }).click();
+      await page.getByRole('button', { name: 'New user' }).click();
+      await dialog.getByLabel('User').fill('ann');
+      await dialog.getByLabel('Password').fill('pass');
+      await dialog.getByLabel('Key, or a prefix').fill('config/*');
+      let fail = (): void => undefined;
+      const isHeld = new Promise<void>((resolve) => (fail = resolve));
+      await page.route('**/api/users', async (route) => void (await isHeld, await route.abort()), { times: 1 });
+      await dialog.getByRole('button', { name: 'Add' }).click();
+      await page.getByRole('dialog', { name: 'New user' }).waitFor({ state: 'detached' });
+      // What is being written stays when the list cannot be read again.
+      await page.getByRole('button', { name: 'New role' }).click();
+      await dialog.getByLabel('Role').fill('half a name');
+      fail();
+      await page.getByRole('button', { name: 'Try again', includeHidden: true }).waitFor({ state: 'attached' });
+      expect(await dialog.getByLabel('Role').inputValue()).toBe('half a name');
+      await dialog.getByRole('button', { name: 'Cancel' }).click();
+      await dialog.waitFor({ state: 'detached' });
+      const may = async (key: string): Promise<void> => {
+        await page.getByLabel('Key, or a prefix').fill(key);
+        await page.getByRole('button', { name: 'Ask' }).click();
+      };
+      await may('config/app');
+      const yes = page.getByText('Yes, by ann.');
+      await yes.waitFor();
+      // An answer does not stand beside another question.
+      await page.getByLabel('What').selectOption('write');
+      expect(await yes.count()).toBe(0);
+      await page.getByLabel('What').selectOption('read');
+      await page.getByRole('button', { name: 'Ask' }).click();
+      await yes.waitFor();
+      await page.getByRole('button', { name: 'Take config/… from ann' }).click();
+      await dialog.getByRole('button', { name: 'Take away' }).click();
+      await dialog.waitFor({ state: 'detached' });
+      expect(await yes.count()).toBe(0);
+      await may('config/app');
+      await page.getByText('No.', { exact: true }).waitFor();
+      await page.getByRole('button', { name: 'Delete' }).last().click();
+      await dialog.getByText('All users who have this role lose').waitFor();
+      await dialog.getByRole('button', { name: 'Delete' }).click();
+      await page.getByRole('button', { name: 'Allow more' }).waitFor({ state: 'detached' });
+      await page.getByRole('button', { name: 'Delete' }).click();
+      await dialog.getByRole('button', { name: 'Delete' }).click();
+      await page.getByText('There are no users.').waitFor();
+      expect(await client.call(rpc.Auth.userList, {})).toMatchObject({ users: [] });
+    } finally {
+      await ui.stop();
+    }
+  });
+});

@@ -1,0 +1,124 @@
+// The console behind what lies between a browser and its server: proxies, and connections that are lost without a word.
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { createServer as createTlsServer } from 'node:tls';
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect, rpc } from '../../../src/client/index.ts';
+import { Authority } from '../../support/certificates.ts';
+import { freePorts, type MemberProcess, oneMember, scratch } from '../../support/member.ts';
+import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
+import { listen, Way } from './way.ts';
+
+describe.skipIf(browserPath === undefined)('the feed', () => {
+  let browser: Browser;
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  beforeAll(async () => {
+    [browser, member] = await Promise.all([openBrowser(), oneMember()]);
+    client = connect({ endpoints: [member.endpoint] });
+    await client.put('a', '');
+  });
+  afterAll(async () => {
+    await browser?.close();
+    client?.close();
+    await member?.remove();
+  });
+
+  it('is opened anew when its connection has gone silent, and has missed nothing, though the history was compacted', async () => {
+    const ui = await startUi(member.endpoint);
+    const way = new Way();
+    const server = createServer(way.to(Number(new URL(ui.url).port)));
+    const address = new URL(ui.url);
+    address.port = String(await listen(server));
+    try {
+      const { page, problems } = await openPage(browser, address.href);
+      await page.clock.install();
+      await page.reload();
+      await row(page, 'a').waitFor();
+      await client.put('b', '');
+      await row(page, 'b').waitFor();
+      await page.evaluate(`
+        said = new Set();
+        new MutationObserver(() => said.add(document.querySelector('.banner')?.textContent)).observe(document.body, { childList: true, subtree: true });
+      `);
+      way.silence();
+      const { header } = await client.put('c', '');
+      await client.compact(header?.revision ?? 0);
+      await page.clock.fastForward(60_000);
+      await row(page, 'c').waitFor();
+      await page.locator('.banner').waitFor({ state: 'detached' });
+      expect(await page.evaluate(`[...said].join()`)).not.toContain('cannot be followed');
+      expect(problems).toEqual([]);
+    } finally {
+      way.close(server);
+      await ui.stop();
+    }
+  });
+
+  it('tells when its endpoint leads to another cluster, and nothing that was meant for the first is changed there', async () => {
+    const other = await oneMember();
+    const there = connect({ endpoints: [other.endpoint] });
+    let port = member.options.clientPort;
+    const way = new Way();
+    const server = createServer((near) => way.to(port)(near));
+    const ui = await startUi(`127.0.0.1:${await listen(server)}`);
+    try {
+      for (let i = 0; i < 30; i++) await there.put(`folder/theirs-${i}`, '');
+      await client.put('folder/ours', '');
+      const { page } = await openPage(browser, ui.url);
+      await row(page, 'folder/').waitFor();
+      await page.getByRole('button', { name: 'Actions for folder/', exact: true }).click();
+      await page.getByRole('menuitem', { name: 'Delete' }).click();
+      await page.getByText('Deletes 1 key.').waitFor();
+      port = other.options.clientPort;
+      way.cut();
+      await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+      await page.getByText('reaches another cluster now: nothing was changed').waitFor();
+      expect((await there.get('', { prefix: true })).count).toBe(30);
+      await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+      await page.getByText('This is the console of another cluster now').waitFor();
+      await row(page, 'theirs-7').waitFor();
+      expect(await row(page, 'a').count()).toBe(0);
+    } finally {
+      way.close(server);
+      await ui.stop();
+      there.close();
+      await other.remove();
+    }
+  });
+
+  it('leaves room for questions of many tabs behind a proxy that speaks HTTP/1.1 by TLS', async () => {
+    const place = scratch();
+    const files = new Authority(join(place.dir, 'authority')).issue('proxy', { san: 'IP:127.0.0.1' });
+    const [port = 0, uiPort = 0] = await freePorts(2);
+    const url = `https://127.0.0.1:${port}/`;
+    const ui = await startUi(member.endpoint, ['--public-url', url, '--listen', `127.0.0.1:${uiPort}`]);
+    const way = new Way();
+    const tls = { cert: readFileSync(files.cert), key: readFileSync(files.key), ALPNProtocols: ['http/1.1'] };
+    const server = createTlsServer(tls, way.to(uiPort));
+    await listen(server, port);
+    try {
+      await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+      await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+      await client.call(rpc.Auth.authEnable, {});
+      const { page, problems } = await openPage(browser, url);
+      await page.getByLabel('User').fill('root');
+      await page.getByLabel('Password').fill('secret');
+      await page.getByRole('button', { name: 'Log in' }).click();
+      await row(page, 'a').waitFor();
+      for (let i = 0; i < 8; i++) {
+        const tab = await page.context().newPage();
+        await tab.goto(url);
+        await row(tab, 'a').waitFor();
+      }
+      expect(problems).toEqual([]);
+    } finally {
+      way.close(server);
+      await ui.stop();
+      place.remove();
+    }
+    // On a busy machine, each of the tabs takes seconds.
+  }, 180_000);
+});

@@ -1,0 +1,51 @@
+// The rules of docs/alerts.md are quiet for a member that is well, and each sees its trouble.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { parseScrape } from '../../conformance/surface/scrape.ts';
+import { top } from '../../support/member.ts';
+import { evaluate, SeriesTable } from '../../support/promql.ts';
+import { memberForAll } from '../../support/own-member.ts';
+
+interface Rules {
+  readonly groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
+}
+const [, block = ''] = /```yaml\n([\s\S]*?)```/.exec(readFileSync(join(top, 'docs/alerts.md'), 'utf8')) ?? [];
+const rules = (parse(block) as Rules).groups.flatMap((g) => g.rules);
+
+/** Which series shows each trouble, and the last value that it has then. */
+const troubles: Readonly<Record<string, readonly [series: string, value: number]>> = {
+  MemberDown: ['up', 0],
+  NoLeader: ['etcd_server_has_leader', 0],
+  StoreNearlyFull: ['etcd_mvcc_db_total_size_in_bytes', 1.9e9],
+  DiskNearlyFull: ['tsetcd_disk_free_bytes', 3e6],
+  SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
+  LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
+};
+
+const table = new SeriesTable();
+const last = 120;
+memberForAll(async (member) => {
+  for (let at = 0; at <= last; at += 60) {
+    await member.client.put('a', String(at));
+    table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
+  }
+});
+
+it.each(rules)('$alert', ({ alert, expr }) => {
+  expect(evaluate(expr, table, last)).toEqual([]);
+  const [series, value] = troubles[alert] ?? ['', 0];
+  const inTrouble = table.changed((labels, { at, value: was }) => {
+    if (labels['__name__'] !== series || at < last) return was;
+    // A histogram's trouble: a thousand that took longer than a second.
+    return Number.isNaN(value) ? was + (Number(labels['le'] === '+Inf' ? 2 : labels['le']) > 1 ? 1000 : 0) : value;
+  });
+  expect(evaluate(expr, inTrouble, last)).toHaveLength(1);
+});
+
+it('has a line for each rule', () => {
+  const page = readFileSync(join(top, 'docs/alerts.md'), 'utf8');
+  expect([...page.matchAll(/^\| ([A-Z]\w+) \|/gm)].map(([, name]) => name)).toEqual(rules.map((r) => r.alert));
+  expect(Object.keys(troubles)).toEqual(rules.map((r) => r.alert));
+});

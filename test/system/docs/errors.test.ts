@@ -1,0 +1,30 @@
+// docs/errors.md has each exit code and each finding of `doctor`, and no others. Reasons are in the reference, which is made from their table.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { ExitCode as CommandExit } from '../../../src/commands/process/exit.ts';
+import { ExitCode as MemberExit } from '../../../src/host/process.ts';
+import { top } from '../../support/member.ts';
+
+const sections = new Map(
+  readFileSync(join(top, 'docs/errors.md'), 'utf8')
+    .split(/^## /m)
+    .map((text) => [text.split('\n', 1)[0] ?? '', text]),
+);
+/** What stands in the first column of a section's table. */
+const firstColumn = (title: string): string[] =>
+  [...(sections.get(title) ?? '').matchAll(/^\| ([^|]+) \|/gm)].slice(1).flatMap(([, cell = '']) => cell.trim().split(', '));
+
+it('has every finding of doctor', () => {
+  const folder = join(top, 'src/commands/cluster/doctor');
+  const sources = [...readdirSync(folder).map((f) => join(folder, f)), `${folder}.ts`].map((f) => readFileSync(f, 'utf8')).join('\n');
+  const findings = new Set([...sources.matchAll(/\b(?:id: |case )'([a-z-]+)'/g)].map(([, id]) => `\`${id}\``));
+  expect(findings.size).toBeGreaterThan(40);
+  expect(firstColumn('Findings of doctor').sort()).toEqual([...findings].sort());
+});
+
+it('has every exit code', () => {
+  expect(firstColumn('Exit codes of commands').map(Number)).toEqual(Object.values(CommandExit));
+  // Besides those of signals.
+  expect(firstColumn('Exit codes of a member').map(Number).slice(0, -2)).toEqual(Object.values(MemberExit));
+});

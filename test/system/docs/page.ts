@@ -1,0 +1,43 @@
+/** The code blocks of a page of the documentation, as its readers type them. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { top } from '../../support/member.ts';
+
+export interface Block {
+  /** Where it begins, from 1 on. */
+  readonly line: number;
+  /** What stands behind the fence; `sh` for an indented block. */
+  readonly language: string;
+  readonly lines: readonly string[];
+}
+
+/** Pages whose blocks are typed here. Runbooks are typed by their rehearsals, and `api` is made from comments. */
+export const pages: readonly string[] = [
+  'README.md',
+  ...readdirSync(join(top, 'docs'))
+    .filter((f) => f.endsWith('.md'))
+    .map((f) => `docs/${f}`),
+];
+
+export function blocksOf(page: string): Block[] {
+  const blocks: { line: number; language: string; lines: string[] }[] = [];
+  let fenced = false;
+  let indented = false;
+  let blank = true;
+  for (const [at, text] of readFileSync(join(top, page), 'utf8').split('\n').entries()) {
+    const fence = /^\s*```(\w*)/.exec(text);
+    if (fence !== null) {
+      fenced = !fenced;
+      if (fenced) blocks.push({ line: at + 2, language: fence[1] === '' ? 'sh' : (fence[1] ?? ''), lines: [] });
+    } else if (fenced) blocks.at(-1)?.lines.push(text);
+    else if (/^ {4}/.test(text) && (indented || blank)) {
+      if (!indented) blocks.push({ line: at + 1, language: 'sh', lines: [] });
+      blocks.at(-1)?.lines.push(text.slice(4));
+      indented = true;
+    } else {
+      indented = false;
+      blank = text.trim() === '';
+    }
+  }
+  return blocks;
+}

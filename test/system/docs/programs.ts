@@ -1,0 +1,72 @@
+/** The programs of a page, put together: the first one's names are known to those behind it, as the reader has typed them by then. */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { transformSync } from 'esbuild';
+import ts from 'typescript';
+import { top } from '../../support/member.ts';
+import type { Block } from './page.ts';
+
+/** Printed between two programs. */
+const border = '\u0001';
+const importLine = /^import (type )?\{([^}]*)\} from '([^']+)';$/gm;
+
+export interface Program {
+  readonly source: string;
+  /** What the page says that each block prints; undefined where it says nothing. */
+  readonly prints: readonly (string | undefined)[];
+}
+
+export function programOf(blocks: readonly Block[]): Program | undefined {
+  const names = new Map<string, Set<string>>();
+  const prints: (string | undefined)[] = [];
+  const bodies: string[] = [];
+  for (const [at, { language, lines }] of blocks.entries()) {
+    if (language !== 'ts') continue;
+    const body = lines.join('\n').replace(importLine, (_, _type, list: string, from: string) => {
+      const known = names.get(from) ?? new Set();
+      for (const name of list.split(',')) known.add(name.trim());
+      names.set(from, known);
+      return '';
+    });
+    const next = blocks[at + 1];
+    prints.push(next?.language === 'text' ? next.lines.join('\n') : undefined);
+    bodies.push(bodies.length === 0 ? body : `{\n${body}\n}`);
+  }
+  if (bodies.length === 0) return undefined;
+  const imports = [...names].map(([from, list]) => `import { ${[...list].join(', ')} } from '${from}';`);
+  return { source: [...imports, bodies.join(`\nconsole.log('${border}');\n`), 'process.exit();'].join('\n'), prints };
+}
+
+/** Runs a program in a folder where the package is installed. @returns what each of its blocks prints */
+export function run({ source }: Program, dir: string, env: NodeJS.ProcessEnv): string[] {
+  const file = join(dir, 'program.mjs');
+  writeFileSync(file, transformSync(source, { loader: 'ts', target: 'node20' }).code);
+  return execFileSync(process.execPath, [file], { cwd: dir, env, encoding: 'utf8', timeout: 60_000 }).split(`${border}\n`);
+}
+
+/** What the compiler has against programs, under the options of a strict project. */
+export function faultsOf(sources: ReadonlyMap<string, string>): string[] {
+  const { config } = ts.readConfigFile(join(top, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
+    config: { compilerOptions: object };
+  };
+  const { options } = ts.convertCompilerOptionsFromJson({ ...config.compilerOptions, incremental: false, noUnusedLocals: false }, top);
+  delete options.tsBuildInfoFile;
+  const nameOf = (page: string): string => join(top, `test/system/docs/${page.replaceAll('/', '-')}.ts`);
+  const files = new Map([...sources].map(([page, text]) => [nameOf(page), text]));
+  const host = ts.createCompilerHost(options);
+  const { getSourceFile, fileExists, readFile } = host;
+  host.fileExists = (name) => files.has(name) || fileExists.call(host, name);
+  host.readFile = (name) => files.get(name) ?? readFile.call(host, name);
+  host.getSourceFile = (name, target) => {
+    const text = files.get(name);
+    return text === undefined ? getSourceFile.call(host, name, target) : ts.createSourceFile(name, text, target);
+  };
+  const program = ts.createProgram({ rootNames: [...files.keys()], options, host });
+  return [...files.keys()].flatMap((name) =>
+    ts.getPreEmitDiagnostics(program, program.getSourceFile(name)).map((d) => {
+      const line = d.start === undefined ? '' : files.get(name)?.slice(d.start).split('\n', 1)[0];
+      return `${name}: ${ts.flattenDiagnosticMessageText(d.messageText, '\n')}: ${line}`;
+    }),
+  );
+}

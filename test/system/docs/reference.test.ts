@@ -1,0 +1,15 @@
+// Every exported function, option and field has a comment, and the reference in docs/api is made from them as they are now.
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { top } from '../../support/member.ts';
+
+it('nothing that the package exports lacks a sentence', () => {
+  let said = '';
+  try {
+    execFileSync(process.execPath, [join(top, 'scripts/api-reference.mjs'), '--check'], { encoding: 'utf8' });
+  } catch (error) {
+    said = (error as { stderr: string }).stderr;
+  }
+  expect(said).toBe('');
+}, 180_000);

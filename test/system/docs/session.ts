@@ -1,0 +1,138 @@
+/**
+ * A shell in which a page's commands are typed one after the other, in a folder of its own. Addresses keep their host, which must be this machine, and
+ * get a free port each; output is told with the ports of the page again.
+ */
+import { spawn, type ChildProcess } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { freePorts, httpGet, program, scratch, top, until } from '../../support/member.ts';
+import { type Program, run } from './programs.ts';
+
+/** Programs that go on until they are ended, and what each says when it serves. A watch says nothing: the member counts it. */
+const lasting: readonly (readonly [command: RegExp, ready: RegExp | 'counted'])[] = [
+  [/^tsetcd server\b(?!.*--check-config)/, /ready to serve client requests/],
+  [/^tsetcd (--\S+ \S+ )*ui\b/, /https?:\/\//],
+  [/^tsetcd gateway start\b/, /ready to proxy client requests/],
+  [/^tsetcd grpc-proxy start\b/, /started gRPC proxy/],
+  [/^tsetcd backup run\b.* --(every|continuous)\b/, /./],
+  [/^tsetcd (--\S+ \S+ )*watch\b/, 'counted'],
+];
+/** What leads away from this machine, or changes it. */
+const foreign =
+  /(?<![\d.])(?!127\.|0\.0\.0\.0)\d{1,3}(?:\.\d{1,3}){3}(?![\d.])|https?:\/\/(?!127\.|localhost\b|0\.0\.0\.0)[^\s'"]+|\b(?:apt|docker|npm|npx|git|curl|ssh|systemctl|s3):?\s|\bs3:/;
+
+/** The words of a command for which it is not typed; undefined when it stays on this machine. */
+export const leadsAway = (command: string): string | undefined => foreign.exec(command)?.[0].trim();
+
+const portsMax = 12;
+const commandMs = 60_000;
+
+export class Session {
+  readonly #place = scratch();
+  readonly dir = this.#place.dir;
+  readonly #ports = new Map<string, string>();
+  readonly #shell: ChildProcess;
+  #free: number[];
+  #said = '';
+  #steps = 0;
+
+  private constructor(free: number[]) {
+    this.#free = free;
+    mkdirSync(join(this.dir, 'bin'));
+    for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(this.dir, 'bin', name));
+    mkdirSync(join(this.dir, 'node_modules'));
+    symlinkSync(top, join(this.dir, 'node_modules/tsetcd'));
+    const env = { PATH: [join(this.dir, 'bin'), process.env['PATH']].join(delimiter), HOME: this.dir, TMPDIR: this.dir };
+    this.#shell = spawn('bash', ['--noprofile', '--norc'], { cwd: this.dir, stdio: 'pipe', env });
+    for (const stream of [this.#shell.stdout, this.#shell.stderr])
+      stream?.setEncoding('utf8').on('data', (text: string) => (this.#said += text));
+  }
+
+  static async open(): Promise<Session> {
+    return new Session(await freePorts(portsMax));
+  }
+
+  /**
+   * Types a command, and waits for its end, or until it serves when it is one that goes on.
+   * @returns `output`: what it has printed by now, with its exit code unless that is 0
+   */
+  async type(command: string): Promise<{ readonly goesOn: boolean; output(): string }> {
+    const text = this.#here(command);
+    const file = join(this.dir, `step-${++this.#steps}`);
+    const ready = lasting.find(([pattern]) => pattern.test(command))?.[1];
+    if (ready === undefined) {
+      writeFileSync(file, `${this.#usual(text)}${text}\n`);
+      this.#said = '';
+      this.#shell.stdin?.write(`. ${file} </dev/null; printf '[exit code %d]\\0' $?\n`);
+      const said = await until(`the end of: ${command}`, () => this.#said.endsWith('\0') && this.#said, commandMs);
+      const output = this.#there(said.slice(0, -1).replace(/\[exit code 0\]$/, ''));
+      return { goesOn: false, output: () => output };
+    }
+    const log = (): string => (existsSync(`${file}.log`) ? readFileSync(`${file}.log`, 'utf8') : '');
+    const before = ready === 'counted' ? await this.#watchers() : 0;
+    writeFileSync(file, `${this.#usual(text)}exec ${text}\n`);
+    this.#shell.stdin?.write(`(. ${file}) </dev/null >${file}.log 2>&1 &\n`);
+    const isReady = async (): Promise<boolean> => (ready === 'counted' ? (await this.#watchers()) > before : ready.test(log()));
+    await until(command, isReady).catch((error: unknown) => {
+      throw new Error(log(), { cause: error });
+    });
+    return { goesOn: true, output: () => this.#there(log()) };
+  }
+
+  /** Settings that stand for the usual ports where a command names none. A flag beside its variable is refused, as by etcd. */
+  #usual(text: string): string {
+    const [client, peer] = [`http://127.0.0.1:${this.#portOf('2379')}`, `http://127.0.0.1:${this.#portOf('2380')}`];
+    const name = /--name[ =](\S+)/.exec(text)?.[1] ?? 'default';
+    const isMember = /^tsetcd server\b/.test(text) && !/--(join|discovery|check-config)/.test(text);
+    const ofMember = { 'listen-client-urls': client, 'advertise-client-urls': client, 'listen-peer-urls': peer };
+    const settings = isMember
+      ? { ...ofMember, 'initial-advertise-peer-urls': peer, 'initial-cluster': `${name}=${peer}` }
+      : { endpoints: client };
+    return Object.entries(settings)
+      .map(([flag, value]) => {
+        const variable = `${isMember ? 'ETCD' : 'ETCDCTL'}_${flag.toUpperCase().replaceAll('-', '_')}`;
+        return text.includes(`--${flag}`) ? `unset ${variable}\n` : `export ${variable}=${value}\n`;
+      })
+      .join('');
+  }
+
+  /** Runs the programs of a page beside its member. @returns what each prints */
+  run(program: Program): string[] {
+    return run({ ...program, source: this.#here(program.source) }, this.dir, { PATH: process.env['PATH'] }).map((text) =>
+      this.#there(text),
+    );
+  }
+
+  /** @throws Error for what leads elsewhere */
+  #here(text: string): string {
+    const found = leadsAway(text);
+    if (found !== undefined) throw new Error(`not typed, because it leads away from this machine: ${found}`);
+    return text.replace(
+      /\b(127\.0\.0\.1|localhost|0\.0\.0\.0):(\d+)\b/g,
+      (_, host: string, port: string) => `${host}:${this.#portOf(port)}`,
+    );
+  }
+
+  #there(text: string): string {
+    return [...this.#ports].reduce((out, [page, own]) => out.replaceAll(`:${own}`, `:${page}`), text).replaceAll(this.dir, '.');
+  }
+
+  #portOf(port: string): string {
+    const own = this.#ports.get(port) ?? String(this.#free.pop());
+    this.#ports.set(port, own);
+    return own;
+  }
+
+  async #watchers(): Promise<number> {
+    const { body } = await httpGet(`http://127.0.0.1:${this.#portOf('2379')}/metrics`);
+    return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(body)?.[1]);
+  }
+
+  /** Ends everything that was started here. */
+  async close(): Promise<void> {
+    const over = new Promise((resolve) => this.#shell.on('close', resolve));
+    this.#shell.stdin?.end('kill $(jobs -p) 2>/dev/null; wait\n');
+    await over;
+    this.#place.remove();
+  }
+}

@@ -1,0 +1,74 @@
+/** What this machine has in place of what a page names, and which commands other tests type. */
+export interface Setting {
+  /** Text of the page, and what stands for it here. */
+  readonly here?: Readonly<Record<string, string>>;
+  /** Beginnings of commands, and what tries them: a file, and the words in it that do. */
+  readonly elsewhere?: Readonly<Record<string, readonly [file: string, words: string]>>;
+  /** Typed before the page. */
+  readonly before?: readonly string[];
+}
+
+const packages = 'test/system/package/package.test.ts';
+const installs = 'scripts/check-install.mjs';
+const backups = 'test/integration/commands/backup/commands.test.ts';
+const discovery = 'test/system/processes/discovery.test.ts';
+
+export const settings: Readonly<Record<string, Setting>> = {
+  'README.md': {
+    elsewhere: {
+      'npm pack': [packages, "'pack'"],
+      'npm start': [packages, "['start'"],
+      'npm run cluster': ['test/system/processes/deploy.test.ts', "'cluster'"],
+      'npm test': ['.ci/run', 'npm test'],
+    },
+  },
+  'docs/backups.md': {
+    here: {
+      '/mnt/backups': 'backups',
+      '2026-01-31T08:00Z': '0s',
+      '2026-01-31 08:03:20': '0s',
+      '--revision=123456': '--revision=1',
+      'tsetcd backup restore': 'rm -rf restored; tsetcd backup restore',
+      'etcdutl snapshot restore': 'rm -rf restored; etcdutl snapshot restore',
+      '/var/lib/etcd': 'restored',
+    },
+    elsewhere: {
+      '[profile backup]': ['test/integration/commands/backup/s3-settings.test.ts', '[profile '],
+      credential_process: ['test/integration/commands/backup/s3-settings.test.ts', 'credential_process = '],
+      age: ['test/unit/commands/backup/age-file.test.ts', 'decrypter.decrypt'],
+      'tsetcd backup run --to=backups --recipient': [backups, '--recipient='],
+      'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
+    },
+  },
+  'docs/command-line.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
+  'docs/configuration.md': {
+    elsewhere: {
+      'tsetcd server --name m1 --discovery': [discovery, "'--discovery-srv'"],
+      'tsetcd --discovery-srv': [discovery, "program, '--discovery-srv'"],
+      'tsetcd --endpoints REGISTRY': [discovery, '/_config/size'],
+    },
+  },
+  'docs/console.md': {
+    here: {
+      'ui --open': 'ui',
+      '10.0.0.1:2379 --cacert ca.crt': '127.0.0.1:2379',
+      '0.0.0.0': '127.0.0.1',
+      ' ui.': ' pki/ui.',
+      'https://console.example.org': 'https://127.0.0.1:8444',
+    },
+    elsewhere: { 'tsetcd server --console-listen-urls': ['test/integration/server/start/console-door.test.ts', 'console-public-urls'] },
+    // For others it is served to users alone.
+    before: [
+      ...['tsetcd cert init', 'tsetcd cert issue ui --host 127.0.0.1'],
+      ...['tsetcd user add root:secret', 'tsetcd user grant-role root root', 'tsetcd auth enable'],
+    ],
+  },
+  'docs/installing.md': {
+    elsewhere: {
+      'npm run package': ['scripts/check-package.mjs', 'package.mjs'],
+      'npm pack': [packages, "'pack'"],
+      'npm install': [installs, "'install'"],
+      npx: [installs, "'npx'"],
+    },
+  },
+};

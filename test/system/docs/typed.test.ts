@@ -1,0 +1,94 @@
+// Everything that can be typed in the manual is typed here as it stands, and prints what the page says. Runbooks are typed by their rehearsals.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { top, until } from '../../support/member.ts';
+import { type Block, blocksOf, pages } from './page.ts';
+import { faultsOf, programOf } from './programs.ts';
+import { leadsAway, Session } from './session.ts';
+import { settings } from './settings.ts';
+
+interface Typed {
+  readonly command: string;
+  /** What the page says that it prints; undefined where it says nothing. */
+  readonly prints: string | undefined;
+}
+
+function commandsOf({ language, lines }: Block): Typed[] {
+  const found: { command: string; prints: string[] }[] = [];
+  let isOpen = false;
+  for (const line of lines) {
+    const typed = language === 'console' ? /^\$ (.*)/.exec(line)?.[1] : line.replace(/\s+#.*|^#.*/, '');
+    const last = found.at(-1);
+    if (isOpen && last !== undefined) last.command += `\n${line}`;
+    else if (typed !== undefined && typed !== '') found.push({ command: typed, prints: [] });
+    else if (language === 'console') last?.prints.push(line);
+    isOpen = (isOpen ? line : (typed ?? '')).endsWith('\\');
+  }
+  return found.map(({ command, prints }) => ({ command, prints: prints.length === 0 ? undefined : prints.join('\n') }));
+}
+
+/** `…` stands for what differs from run to run, alone on a line for several lines. */
+function patternOf(text: string): RegExp {
+  const escaped = text.trim().replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+  return new RegExp(`^${escaped.replace(/^…$/gm, '[\\s\\S]*').replaceAll('…', '.*')}$`);
+}
+
+const trimmed = (text: string): string => text.replace(/[ \t]+$/gm, '').trim();
+
+// Looked at as texts: none of these is ever typed.
+it.each([
+  ['tsetcd --endpoints 10.0.0.1:2379 get a', '10.0.0.1'],
+  ['tsetcd --endpoints https://etcd.test:2379 get a', 'https://etcd.test:2379'],
+  ['tsetcd backup run --to s3://bucket/a', 's3:'],
+  ['npm install x', 'npm'],
+  ['tsetcd --endpoints 127.0.0.1:2379,http://localhost:2379 get a', undefined],
+  ['tsetcd server --listen-client-urls http://127.0.0.1:2379', undefined],
+])('sees whether a command leads away: %s', (command, words) => {
+  expect(leadsAway(command)).toBe(words);
+});
+
+describe('the manual', () => {
+  it.each(pages)(
+    '%s',
+    async (page) => {
+      const { here = {}, elsewhere = {}, before = [] } = settings[page] ?? {};
+      const local = (text: string): string => Object.entries(here).reduce((out, [there, own]) => out.replaceAll(there, own), text);
+      const blocks = blocksOf(page).map((b) => ({ ...b, lines: b.lines.map(local) }));
+      const commands = blocks.filter((b) => b.language === 'sh' || b.language === 'console').flatMap(commandsOf);
+      const isElsewhere = ({ command }: Typed): boolean => Object.keys(elsewhere).some((start) => command.startsWith(start));
+      const program = programOf(blocks);
+      const typed = commands.filter((c) => !isElsewhere(c));
+      if (typed.length === 0 && program === undefined) return;
+      const session = await Session.open();
+      try {
+        if (!typed.some(({ command }) => command.startsWith('tsetcd server'))) await session.type('tsetcd server');
+        for (const command of before) await session.type(command);
+        const late: (() => Promise<void>)[] = [];
+        for (const { command, prints } of typed) {
+          const { goesOn, output } = await session.type(command);
+          if (prints === undefined) expect(output(), command).not.toMatch(/\[exit code \d+\]$/);
+          else if (!goesOn) expect(trimmed(output()), command).toMatch(patternOf(prints));
+          else late.push(async () => void (await until(`${command} to print\n${prints}`, () => patternOf(prints).test(trimmed(output())))));
+        }
+        for (const check of late) await check();
+        const printed = program === undefined ? [] : session.run(program);
+        for (const [at, text] of (program?.prints ?? []).entries())
+          if (text !== undefined) expect(trimmed(printed[at] ?? '')).toMatch(patternOf(text));
+      } finally {
+        await session.close();
+      }
+    },
+    240_000,
+  );
+
+  it('has programs that compile', () => {
+    const programs = pages.map((page) => [page, programOf(blocksOf(page))?.source ?? ''] as const);
+    expect(faultsOf(new Map(programs.filter(([, source]) => source !== '')))).toEqual([]);
+  }, 240_000);
+
+  it('is tried elsewhere where it is not typed here', () => {
+    const tried = Object.values(settings).flatMap((s) => Object.values(s.elsewhere ?? {}));
+    expect(tried.filter(([file, words]) => !readFileSync(join(top, file), 'utf8').includes(words))).toEqual([]);
+  });
+});

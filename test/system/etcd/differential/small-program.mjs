@@ -1,0 +1,32 @@
+// Makes the program of `small-server.ts`. It lies in a folder like the project's own, where it finds the built worker threads.
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { withoutPage } from '../../../../scripts/without-page.mjs';
+
+const top = join(import.meta.dirname, '../../../..');
+
+/** @returns its path; `removeSmallProgram` when it is no longer needed */
+export async function makeSmallProgram() {
+  const dir = join(top, 'node_modules/.cache/tsetcd-small', String(process.pid));
+  const host = join(dir, 'src/host');
+  mkdirSync(host, { recursive: true });
+  symlinkSync(join(top, 'dist'), join(dir, 'dist'));
+  const outfile = join(host, 'server.mjs');
+  await build({
+    entryPoints: [join(import.meta.dirname, 'small-server.ts')],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+    packages: 'external',
+    plugins: [withoutPage],
+    logLevel: 'error',
+  });
+  return outfile;
+}
+
+export function removeSmallProgram(path) {
+  rmSync(join(path, '../../..'), { recursive: true, force: true });
+}

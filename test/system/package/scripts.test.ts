@@ -1,0 +1,16 @@
+// Scripts for work on the project say how they are called, and refuse flags that they do not know in a sentence.
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { run, top } from '../../support/member.ts';
+
+it.each(['mutants', 'package', 'sim', 'etcd-tests'])('%s --help', async (name) => {
+  const script = join(top, 'scripts', `${name}.mjs`);
+  const help = await run(process.execPath, [script, '--help']);
+  expect(help).toMatchObject({ code: 0, stderr: '' });
+  expect(help.stdout).toMatch(/npm run \w+|node scripts\//);
+  if (name === 'sim') return;
+  const wrong = await run(process.execPath, [script, '--bogus']);
+  expect(wrong).toMatchObject({ code: 2, stdout: '' });
+  expect(wrong.stderr).toMatch(/^Unknown option '--bogus'/);
+  expect(wrong.stderr).toContain(help.stdout);
+});

@@ -1,0 +1,126 @@
+// A member behind reverse proxies, which put DATA frames together and take them apart: every client gets all of every answer. One is our own, which also
+// holds frames back; nginx and HAProxy are the system's, and are skipped where they are not installed.
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { Client } from '../../../src/client/client.ts';
+import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
+import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { Http2Proxy } from '../../support/http2-proxy.ts';
+import { oneMember, program, reference, run, scratch, until } from '../../support/member.ts';
+import { isInstalled, type RunningProxy, startSystemProxy } from '../../support/system-proxies.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const keys = 300;
+const place = scratch();
+const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';
+const channels = [
+  ['grpc-js', connectGrpcJs],
+  ['http2', connectHttp2],
+] as const;
+const tools: [string, string[]][] = [['tsetcd', [program]]];
+const etcdctl = reference('etcdctl');
+if (etcdctl !== undefined) tools.push(['etcdctl', [etcdctl]]);
+
+let member: Awaited<ReturnType<typeof oneMember>>;
+beforeAll(async () => {
+  member = await oneMember();
+  const client = new Client({ endpoints: [member.endpoint], connect: connectHttp2 });
+  const { ID } = await client.grantLease(3600);
+  for (let i = 0; i < keys; i++) await client.put(`x/${String(i).padStart(4, '0')}`, 'v'.repeat(i * 20), { lease: ID });
+  client.close();
+});
+
+const kinds = ['our own proxy', 'nginx', 'haproxy'] as const;
+const missing = (kind: (typeof kinds)[number]): boolean => kind !== 'our own proxy' && !required && !isInstalled(kind);
+
+// Skipped by name where the program is not there.
+describe.skip.each(kinds.filter(missing))('behind %s: not installed', behind);
+describe.each(kinds.filter((kind) => !missing(kind)))('behind %s', behind);
+
+function behind(kind: (typeof kinds)[number]): void {
+  const own = kind === 'our own proxy';
+  let proxy: RunningProxy;
+  /** Ends what is open in the way in which the proxy ends a stream on which nothing was said for long. */
+  let endIdle: (() => void) | undefined;
+  beforeAll(async () => {
+    if (own) {
+      const made = await Http2Proxy.start(member.endpoint);
+      endIdle = () => made.endIdle();
+      proxy = made;
+    } else proxy = await startSystemProxy(kind, member.endpoint);
+  });
+  afterAll(() => proxy.close());
+
+  it.each(channels)('the library over %s reads long ranges, watches and renews leases', async (_kind, connect) => {
+    const client = new Client({ endpoints: [proxy.endpoint], connect });
+    for (let i = 0; i < 5; i++) expect((await client.get('x/', { prefix: true })).kvs.length).toBe(keys);
+    const seen: string[] = [];
+    const watcher = client.watch('w/', { prefix: true });
+    watcher.onBatch = (batch) => seen.push(...batch.events.map((e) => String(e.kv?.value)));
+    await new Promise<void>((resolve) => (watcher.onCreated = () => resolve()));
+    const { ID } = await client.grantLease(60);
+    const kept = client.keepLease(ID, 60);
+    let renewed = 0;
+    kept.onRenewed = () => renewed++;
+    const wanted = Array.from({ length: 100 }, (_, i) => String(i));
+    for (const value of wanted.slice(0, 50)) await client.put('w/a', value);
+    // Both streams go on over others.
+    endIdle?.();
+    for (const value of wanted.slice(50)) await client.put('w/a', value);
+    await until('every event, once', () => seen.length >= wanted.length);
+    expect(seen).toEqual(wanted);
+    expect(watcher.ended).toBe(false);
+    await until('a renewal', () => renewed > 0);
+    expect((await client.keepLeaseOnce(ID)).TTL).toBe(60);
+    client.close();
+  });
+
+  it.each(tools)('%s reads a long range and saves a snapshot', async (name, [command = '']) => {
+    const at = ['--endpoints', proxy.endpoint];
+    const got = await run(command, [...at, 'get', '--prefix', 'x/', '--keys-only']);
+    expect(got.stdout.match(/^x\//gm)?.length).toBe(keys);
+    const file = join(place.dir, `${kind}-${name}.db`);
+    const saved = await run(command, [...at, 'snapshot', 'save', file]);
+    expect([saved.code, saved.stderr.includes('rror')]).toEqual([0, false]);
+    const direct = join(place.dir, `${kind}-${name}-direct.db`);
+    await run(command, ['--endpoints', member.endpoint, 'snapshot', 'save', direct]);
+    expect(statSync(file).size).toBe(statSync(direct).size);
+  });
+
+  it('export has every key, and diff finds none', async () => {
+    const exported = await run(program, ['--endpoints', proxy.endpoint, 'export', 'x/']);
+    expect(exported.stdout.match(/"key"/g)?.length).toBe(keys);
+    const difference = await run(program, [
+      '--endpoints',
+      proxy.endpoint,
+      'diff',
+      'x/',
+      '--other-endpoints',
+      member.endpoint,
+      '--keys-only',
+    ]);
+    expect([difference.code, difference.stdout.trim()]).toEqual([0, '']);
+  });
+
+  if (own) return;
+  it.each(channels)('a watch over %s outlives the idle limit', async (_kind, connect) => {
+    const impatient = await startSystemProxy(kind, member.endpoint, 1);
+    const client = new Client({ endpoints: [impatient.endpoint], connect });
+    const direct = new Client({ endpoints: [member.endpoint], connect });
+    const seen: string[] = [];
+    const watcher = client.watch('idle');
+    watcher.onBatch = (batch) => seen.push(...batch.events.map((e) => String(e.kv?.value)));
+    await new Promise<void>((resolve) => (watcher.onCreated = () => resolve()));
+    for (const value of ['a', 'b']) {
+      await new Promise((resolve) => setTimeout(resolve, 2_500));
+      await direct.put('idle', value);
+      await until('the event', () => seen.at(-1) === value);
+    }
+    expect([seen, watcher.ended]).toEqual([['a', 'b'], false]);
+    client.close();
+    direct.close();
+    await impatient.close();
+  });
+}

@@ -1,0 +1,215 @@
+// A member that was forced to go on alone, and the others, which went on without it or came back after that.
+import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, it } from 'vitest';
+import { rpc } from '../../../src/client/index.ts';
+import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { command, type MemberProcess, reference, run, until } from '../../support/member.ts';
+
+let cluster: ProcessCluster;
+afterEach(() => cluster.remove());
+
+const ended = 'data-dir used by this member must be removed';
+/** The same after a forced start: the directory may have writes that are nowhere else. */
+const endedByForce =
+  'another member was forced to go on alone (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory';
+
+/** Starts three members, and cuts the last one off. */
+async function apart(last: Kind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', last], network: true });
+  const [a, b, c] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+  await cluster.client(a).put('old', 'value');
+  await cluster.moveLeader(a);
+  return [a, b, c];
+}
+
+const cutOff = (): void => ['m0', 'm1'].forEach((name) => cluster.net?.sever('m2', name));
+
+/** Has a member that cannot reach the others start as the only one. */
+async function force(member: MemberProcess): Promise<void> {
+  await member.stop('SIGKILL');
+  for (const name of ['m0', 'm1']) await cluster.net?.shut(name);
+  member.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
+  await member.ready();
+  for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);
+}
+
+const serves = (m: MemberProcess): Promise<boolean> =>
+  cluster
+    .client(m)
+    .get('old')
+    .then(
+      ({ kvs }) => kvs.length === 1,
+      () => false,
+    );
+
+/** Waits until the members have had a leader again, and have noted that. */
+async function goOn(members: readonly MemberProcess[]): Promise<void> {
+  await until('the others to go on', () => serves(members[0] as MemberProcess));
+  const noted = members.map((m) => join(m.options.dataDir, 'member/gone-on-without'));
+  await until('the notes', () => noted.every((file) => /^[0-9a-f]+ \d+$/m.test(readFileSync(file, 'utf8'))));
+}
+
+async function restart(members: readonly MemberProcess[], signal?: 'SIGKILL'): Promise<void> {
+  await Promise.all(members.map((m) => m.stop(signal)));
+  for (const m of members) m.spawn();
+  for (const m of members) await m.ready();
+}
+
+/** Waits until the members have been told by the last one that they were removed. */
+async function toldWrong(members: readonly MemberProcess[]): Promise<void> {
+  const told = 'another member says that this one was removed';
+  await until(
+    'the members to be told',
+    () => members.every((m) => [told, ended, endedByForce].some((text) => m.log.includes(text))),
+    60_000,
+  );
+  for (const m of members) for (const text of [ended, endedByForce]) expect(m.log).not.toContain(text);
+  expect(await Promise.all(members.map(serves))).toEqual(members.map(() => true));
+}
+
+for (const kind of ['tsetcd', 'etcd'] as const)
+  it.skipIf(kind === 'etcd' && reference('etcd') === undefined)(
+    `a majority that wrote nothing since does not end when it restarts before the network is back (${kind} was forced)`,
+    async () => {
+      const [a, b, c] = await apart(kind);
+      cutOff();
+      await force(c);
+      await goOn([a, b]);
+      await restart([a, b]);
+      cluster.net?.heal();
+      await toldWrong([a, b]);
+    },
+    300_000,
+  );
+
+it('a majority that was founded just before does not end either', async () => {
+  const [a, b, c] = await apart();
+  cutOff();
+  await force(c);
+  await until('the others to go on', () => serves(a));
+  cluster.net?.heal();
+  await toldWrong([a, b]);
+  // Neither of the two clusters ends by itself, so the operator must hear of it.
+  const [file = '', ...words] = command;
+  const { code, stdout } = await run(file, [...words, 'doctor', '-w', 'json', `--endpoints=${a.endpoint}`]);
+  const id = (await cluster.id(c)).toString(16);
+  expect([code, JSON.parse(stdout)]).toMatchObject([
+    2,
+    { spare: 0, findings: expect.arrayContaining([expect.objectContaining({ id: 'two-clusters', member: id })]) as unknown },
+  ]);
+}, 300_000);
+
+it('nor does one that was started shortly before another member was forced', async () => {
+  const [a, b, c] = await apart();
+  cutOff();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b]) await m.ready();
+  for (const name of ['m0', 'm1']) cluster.net?.refuse(name);
+  // A second more than the time of the forced start is rounded to.
+  await new Promise((resolve) => setTimeout(resolve, 2000));
+  c.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
+  await c.ready();
+  for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);
+  cluster.net?.heal();
+  await toldWrong([a, b]);
+}, 300_000);
+
+it('nor does one that could note nothing, but was written to', async () => {
+  const [a, b, c] = await apart();
+  for (const m of [a, b]) {
+    const note = join(m.options.dataDir, 'member/gone-on-without');
+    rmSync(note, { force: true });
+    mkdirSync(note);
+  }
+  cutOff();
+  await force(c);
+  const forced = Date.now();
+  // Later by more than clocks may differ.
+  await until('a write that is certainly later', async () => {
+    await cluster
+      .client(a)
+      .put('new', 'value')
+      .catch(() => undefined);
+    return Date.now() - forced > 12_000;
+  });
+  await Promise.all([a, b].map((m) => m.stop()));
+  for (const m of [a, b]) rmSync(join(m.options.dataDir, 'member/gone-on-without'), { recursive: true });
+  cluster.net?.heal();
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b]) await m.ready();
+  await toldWrong([a, b]);
+}, 300_000);
+
+it('members whose machines return after another one was forced to go on alone do not found the former cluster again', async () => {
+  const [a, b, c] = await apart();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  await force(c);
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b]) expect(await m.exit).toEqual({ code: 0, signal: null });
+  for (const m of [a, b]) expect([m.log.includes(ended), m.log.includes(endedByForce)]).toEqual([false, true]);
+}, 300_000);
+
+it('a rescued member does not start when they have come back before anything was written on it, and returns to them with the copy of its data', async () => {
+  const [a, b, c] = await apart();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  const [file = '', ...words] = command;
+  const { dataDir } = c.options;
+  const rescued = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
+  expect(rescued).toMatchObject({ code: 0, stderr: '' });
+  // Its store has forgotten the others then, and its log must not, however often it takes snapshots.
+  c.spawn({ ETCD_SNAPSHOT_COUNT: '1' });
+  await c.ready();
+  await c.stop();
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b]) await m.ready();
+  await cluster.client(a).put('new', 'value');
+  c.spawn();
+  expect(await c.exit).toMatchObject({ code: 1 });
+  const again = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
+  expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('the cluster has a leader')]);
+  expect(c.log).toContain(`that the rescue kept: ${dataDir}.before-rescue,`);
+  // Its supervisor starts it again, just when it does not reach them.
+  for (const name of ['m0', 'm1']) await cluster.net?.shut(name);
+  c.spawn();
+  expect(await c.exit).toMatchObject({ code: 1 });
+  for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);
+  rmSync(dataDir, { recursive: true });
+  renameSync(`${dataDir}.before-rescue`, dataDir);
+  c.spawn();
+  await c.ready();
+  expect(await Promise.all([a, b, c].map((m) => cluster.client(m).getText('new')))).toEqual(['value', 'value', 'value']);
+}, 300_000);
+
+it('a rescued directory does not start after its member has returned to them with the copy, although they are away again', async () => {
+  const [a, b, c] = await apart();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  const [file = '', ...words] = command;
+  const { dataDir } = c.options;
+  const copy = `${dataDir}.before-rescue`;
+  expect(await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members'])).toMatchObject({ code: 0 });
+  renameSync(dataDir, `${dataDir}.rescued`);
+  renameSync(copy, dataDir);
+  for (const m of [a, b, c]) m.spawn();
+  for (const m of [a, b, c]) await m.ready();
+  await cluster.client(c).put('new', 'value');
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  renameSync(dataDir, copy);
+  renameSync(`${dataDir}.rescued`, dataDir);
+  c.spawn();
+  expect(await c.exit).toMatchObject({ code: 1 });
+  expect(c.log).toContain(`Start it with --data-dir ${copy}.`);
+}, 300_000);
+
+it('a member that was removed while it was down ends', async () => {
+  const [a, b, c] = await apart();
+  const id = await cluster.id(b);
+  await b.stop();
+  await cluster.client(a).call(rpc.Cluster.memberRemove, { ID: id });
+  b.spawn();
+  expect(await b.exit).toEqual({ code: 0, signal: null });
+  expect([b.log.includes(ended), await serves(c)]).toEqual([true, true]);
+  // The others cannot tell it whether one of them was forced to go on alone, and replaced since.
+  expect(b.log).toMatch(/"unless":"the cluster was rescued/);
+}, 300_000);

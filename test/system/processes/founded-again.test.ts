@@ -1,0 +1,107 @@
+// Members that come back without their disks, or with those of a backup, while another one has its data.
+import { rmSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import { expect, it } from 'vitest';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { httpGet, type MemberProcess, program, run, until } from '../../support/member.ts';
+
+let cluster: ProcessCluster | undefined;
+
+async function keysOf(member: MemberProcess): Promise<string[]> {
+  const found = await cluster?.client(member).get('', { prefix: true });
+  return (found?.kvs ?? []).map((kv) => kv.key.toString());
+}
+
+it('a member does not mix its data with that of a cluster founded again, and can go on with it', async () => {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+  await cluster.client(last).put('old', 'value');
+  // The old log has to be the newer one for raft.
+  for (const m of [a, b]) await cluster.moveLeader(m);
+  for (const m of cluster.members) await m.stop('SIGKILL');
+  for (const m of [a, b]) rmSync(m.options.dataDir, { recursive: true });
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b]) await m.ready();
+  await cluster.client(a).put('new', 'value');
+
+  last.spawn();
+  expect(await last.exit).toEqual({ code: 20, signal: null });
+  expect(last.log).toContain(`the other members have founded this cluster again, without the data in ${last.options.dataDir}`);
+  const rescue = () => run(process.execPath, [program, 'cluster', 'rescue', last.options.dataDir, '--yes', `--endpoints=${a.endpoint}`]);
+  const early = await rescue();
+  expect([early.code, early.stderr]).toEqual([1, expect.stringContaining(`founded again without the data in ${last.options.dataDir}`)]);
+
+  // Without a leader, the longer log would win the election.
+  for (const m of [a, b]) await m.stop();
+  for (const m of [last, a, b]) m.spawn();
+  expect(await last.exit).toEqual({ code: 20, signal: null });
+  expect(await keysOf(a)).toEqual(['new']);
+
+  for (const m of [a, b]) await m.stop();
+  expect((await rescue()).code).toBe(0);
+  await last.start();
+  expect(await keysOf(last)).toEqual(['old']);
+}, 300_000);
+
+it('members restored from a backup do not take up the log of one that still runs, whatever --initial-cluster-state says', async () => {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+  const tool = (...args: string[]) => run(process.execPath, [program, ...args]);
+  const snapshot = `${a.options.dataDir}.snapshot`;
+  expect((await tool('snapshot', 'save', snapshot, `--endpoints=${a.endpoint}`)).code).toBe(0);
+  await cluster.client(a).put('old', 'value');
+  for (const m of [a, b]) await m.stop('SIGKILL');
+  for (const { options } of [a, b]) {
+    const { name = '', dataDir, initialCluster = '', peerPort } = options;
+    rmSync(dataDir, { recursive: true });
+    const own = [`--name=${name}`, `--data-dir=${dataDir}`, `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`];
+    expect((await tool('snapshot', 'restore', snapshot, ...own, `--initial-cluster=${initialCluster}`)).code).toBe(0);
+  }
+  for (const m of [a, b]) m.spawn({ ETCD_INITIAL_CLUSTER_STATE: 'existing' });
+  for (const m of [a, b]) expect(await m.exit).toEqual({ code: 20, signal: null });
+  const { kvs } = await cluster.client(last).get('', { prefix: true, serializable: true });
+  expect(kvs.map((kv) => kv.key.toString())).toEqual(['old']);
+}, 300_000);
+
+it('the vote of an etcd that lost its data costs no write that it had acknowledged', async () => {
+  cluster = await ProcessCluster.start({ kinds: ['etcd', 'tsetcd', 'tsetcd'] });
+  const [emptied, behind, late] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+  await cluster.moveLeader(late);
+  // A member that is killed remembers what it knew to be committed, which comes with later writes.
+  for (const key of ['old', 'later', 'last']) await cluster.client(behind).put(key, 'value');
+  await behind.stop('SIGKILL');
+  await cluster.client(late).put('new', 'value');
+  for (const m of [emptied, late]) await m.stop('SIGKILL');
+  rmSync(emptied.options.dataDir, { recursive: true });
+  for (const m of [emptied, behind]) m.spawn();
+  await until('the vote to come', () => Promise.resolve(behind.log.includes('another member has lost its data'))).catch((e: unknown) => {
+    for (const m of [emptied, behind]) console.log('=====', m.options.name, m.log);
+    throw e;
+  });
+  late.spawn();
+  for (const m of cluster.members) await m.ready();
+  for (const m of cluster.members) expect(await keysOf(m)).toContain('new');
+}, 300_000);
+
+it('a forced start is not held up by a member without data that starts again and again', async () => {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  const [survivor, emptied, gone] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+  // A forced start keeps what its member knew to be committed, which comes with later writes.
+  for (const key of ['old', 'later', 'last']) await cluster.client(survivor).put(key, 'value');
+  for (const m of cluster.members) await m.stop('SIGKILL');
+  rmSync(emptied.options.dataDir, { recursive: true });
+  // Nobody tells it who the members are, so it keeps starting.
+  const held = new Set<Socket>();
+  const mute = createServer((socket) => void held.add(socket.on('error', () => undefined))).listen(gone.options.peerPort, '127.0.0.1');
+  try {
+    emptied.spawn({ ETCD_INITIAL_CLUSTER_STATE: 'existing' });
+    const url = `http://127.0.0.1:${emptied.options.peerPort}/members`;
+    await until('the member to start', async () => (await httpGet(url).catch(() => undefined))?.status === 503);
+    survivor.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
+    await survivor.ready();
+    expect(await keysOf(survivor)).toContain('old');
+  } finally {
+    mute.close();
+    for (const socket of held) socket.destroy();
+  }
+}, 300_000);

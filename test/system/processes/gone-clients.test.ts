@@ -1,0 +1,107 @@
+// A client that is killed while it waits for a lock or an election is gone at once, whichever way it came: who asks next does not wait for its lease.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { Election, Lock } from '../../../src/api/gen/methods.ts';
+import { Client } from '../../../src/client/client.ts';
+import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { Authority } from '../../support/certificates.ts';
+import { freePorts, oneMember, scratch, until } from '../../support/member.ts';
+import { type ProxyProcess, startProxy } from '../../support/proxy.ts';
+
+vi.setConfig({ testTimeout: 60_000 });
+
+const place = scratch();
+const authority = new Authority(join(place.dir, 'ca'));
+const { cert, key } = authority.issue('server', { san: 'IP:127.0.0.1' });
+let member: Awaited<ReturnType<typeof oneMember>>;
+let proxy: ProxyProcess;
+let client: Client;
+let plain = 0;
+let secure = 0;
+
+beforeAll(async () => {
+  const [clientPort = 0, peerPort = 0, tlsPort = 0] = await freePorts(3);
+  [plain, secure] = [clientPort, tlsPort];
+  const urls = `http://127.0.0.1:${clientPort},https://127.0.0.1:${tlsPort}`;
+  member = await oneMember({ clientPort, peerPort, args: ['--listen-client-urls', urls, '--cert-file', cert, '--key-file', key] });
+  proxy = await startProxy('grpc-proxy', [member.endpoint]);
+  client = new Client({ endpoints: [member.endpoint], connect: connectHttp2 });
+});
+afterAll(async () => {
+  client.close();
+  await proxy.stop();
+});
+
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+const killed =
+  (child: ChildProcess): (() => void) =>
+  () =>
+    void child.kill('SIGKILL');
+
+interface Question {
+  readonly path: string;
+  readonly body: string;
+  /** The same by gRPC. */
+  readonly method: string;
+  readonly message: Uint8Array;
+}
+
+/** Each asks and returns the way to be killed. */
+const ways: Readonly<Record<string, (question: Question) => Promise<() => void>>> = {
+  'HTTP/1.1': async ({ path, body }) => killed(spawn('curl', ['-s', '-d', body, `http://127.0.0.1:${plain}${path}`])),
+  'HTTP/1.1 by TLS': async ({ path, body }) =>
+    killed(spawn('curl', ['-sk', '--http1.1', '-d', body, `https://127.0.0.1:${secure}${path}`])),
+  'HTTP/2 by TLS': async ({ path, body }) => killed(spawn('curl', ['-sk', '--http2', '-d', body, `https://127.0.0.1:${secure}${path}`])),
+  WebSocket: async ({ path, body }) => {
+    const socket = connect(plain, '127.0.0.1');
+    const key = randomBytes(16).toString('base64');
+    socket.write(`GET ${path} HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n`);
+    socket.write(`Sec-WebSocket-Key: ${key}\r\n\r\n`);
+    await new Promise((resolve) => socket.once('data', resolve));
+    socket.write(Buffer.concat([Buffer.from([0x81, 0x80 | body.length, 0, 0, 0, 0]), Buffer.from(body)]));
+    return () => socket.destroy();
+  },
+  'the gRPC proxy': async ({ method, message }) => {
+    const headers = ['-H', 'content-type: application/grpc', '-H', 'te: trailers'];
+    const child = spawn('curl', [
+      ...['-s', '--http2-prior-knowledge', ...headers, '--data-binary', '@-'],
+      `http://${proxy.endpoint}${method}`,
+    ]);
+    const length = Buffer.alloc(5);
+    length.writeUInt32BE(message.length, 1);
+    child.stdin.end(Buffer.concat([length, message]));
+    return killed(child);
+  },
+};
+
+describe.each(Object.entries(ways))('by %s', (way, ask) => {
+  it.each(['lock', 'elect'])('%s', async (kind) => {
+    const name = `${kind} ${way}`;
+    const { ID: lease } = await client.grantLease(600);
+    const question: Question =
+      kind === 'lock'
+        ? {
+            path: '/v3/lock/lock',
+            body: JSON.stringify({ name: base64(name) }),
+            method: Lock.lock.path,
+            message: Lock.lock.request.encode({ name: Buffer.from(name) }),
+          }
+        : {
+            path: '/v3/election/campaign',
+            body: JSON.stringify({ name: base64(name), value: base64('v'), lease: String(lease) }),
+            method: Election.campaign.path,
+            message: Election.campaign.request.encode({ name: Buffer.from(name), value: Buffer.from('v'), lease }),
+          };
+    // Somebody is before it.
+    await client.put(`${name}/0`, 'first');
+    const kill = await ask(question);
+    const waiting = (): Promise<number> => client.get(`${name}/`, { prefix: true }).then(({ kvs }) => kvs.length);
+    await until('the client to wait', async () => (await waiting()) === 2);
+    kill();
+    await until('the client to be gone', async () => (await waiting()) === 1, 5_000);
+    expect(await client.getText(`${name}/0`)).toBe('first');
+  });
+});

@@ -1,0 +1,223 @@
+// `tsetcd server --join`: a member that a running cluster takes in one step, wherever it is ended on the way; and clusters that must not be made worse.
+import { spawn } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { rpc, type Client } from '../../../src/client/index.ts';
+import { Authority } from '../../support/certificates.ts';
+import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { PeerNet } from '../../support/peer-net.ts';
+import { freePorts, httpGet, type MemberOptions, MemberProcess, program, reference, run, scratch, until } from '../../support/member.ts';
+
+const place = scratch();
+const started: { remove(): Promise<unknown> }[] = [];
+afterEach(async () => {
+  for (const s of started.splice(0)) await s.remove();
+});
+
+const auditLog = join(place.dir, 'audit.jsonl');
+
+async function cluster(...kinds: readonly Kind[]): Promise<{ readonly c: ProcessCluster; readonly client: Client }> {
+  const c = await ProcessCluster.start({ kinds, args: kinds.includes('etcd') ? [] : [`--audit-log=${auditLog}`] });
+  started.push(c);
+  return { c, client: c.client(c.member(0)) };
+}
+
+let made = 0;
+async function joiner(to: string, options: Partial<MemberOptions> = {}): Promise<MemberProcess> {
+  const [clientPort = 0, peerPort = 0] = await freePorts(2);
+  const dataDir = join(place.dir, `joiner${made++}`);
+  const member = new MemberProcess({
+    name: 'late',
+    dataDir,
+    clientPort,
+    peerPort,
+    initialCluster: '',
+    ...options,
+    args: ['--join', to, ...(options.args ?? [])],
+  });
+  started.push({ remove: () => member.stop('SIGKILL') });
+  return member;
+}
+
+const votes = async (client: Client, name = 'late'): Promise<boolean> =>
+  (await client.members().catch(() => [])).some((m) => m.name === name && !m.isLearner);
+
+/** Starts it and waits for its refusal. */
+async function refusal(member: MemberProcess): Promise<string> {
+  member.spawn();
+  expect(await member.exit).toEqual({ code: 1, signal: null });
+  const last = JSON.parse(member.log.trimEnd().split('\n').at(-1) ?? '') as { level: string; error: string };
+  expect(last.level).toBe('fatal');
+  return last.error;
+}
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+
+/** What the log says when a start is this far. */
+const stages = [
+  'joining a running cluster',
+  'the cluster has this member as a learner',
+  'joining an existing cluster',
+  'this member is a learner, and gets its vote',
+];
+
+it.each(kinds)(
+  'joins a cluster of %s under load, killed at each step, with one entry for it and every acknowledged write',
+  async (kind) => {
+    const { c, client } = await cluster(kind);
+    let written = 0;
+    let ended = false;
+    const writing = (async () => {
+      // With two votes and one of the members killed, a write waits for it.
+      while (!ended) if ((await client.put(`load/${written}`, 'x').catch(() => undefined)) !== undefined) written++;
+    })();
+    const late = await joiner(c.member(0).endpoint);
+    for (const stage of stages) {
+      const before = existsSync(late.logFile) ? late.log.length : 0;
+      late.spawn();
+      await until(stage, () => late.log.slice(before).includes(stage) || late.log.includes('has its vote'), 60_000);
+      await late.stop('SIGKILL');
+      const { members } = await client.call(rpc.Cluster.memberList, { linearizable: false });
+      expect(members.length).toBeLessThanOrEqual(2);
+    }
+    await late.start();
+    await until('its vote', () => votes(client), 60_000);
+    ended = true;
+    await writing;
+    const members = await client.members();
+    expect(members).toHaveLength(2);
+    // Nobody called for the vote, and it is a change all the same.
+    if (kind === 'tsetcd')
+      expect(readFileSync(auditLog, 'utf8')).toMatch(
+        new RegExp(
+          `"call":"Cluster/MemberPromote","ID":"${members.find((m) => m.name === 'late')?.ID.toString(16)}","asked-by":"member","outcome":"OK"`,
+        ),
+      );
+    expect(written).toBeGreaterThan(10);
+    const there = await c.client(late).get('load/', { prefix: true, limit: 0 });
+    expect(there.kvs).toHaveLength(written);
+
+    // The same command line is that of every later start, whoever is there to ask.
+    await late.stop();
+    await late.start();
+    expect(await client.members()).toHaveLength(2);
+  },
+  240_000,
+);
+
+it('gives no vote to a member that the others do not reach, and says so', async () => {
+  const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
+  const net = new PeerNet();
+  started.push({ remove: () => net.close() });
+  const [peerPort = 0] = await freePorts(1);
+  const advertisedPeerPort = await net.add('late', peerPort);
+  await net.shut('late');
+  const member = await joiner(c.member(0).endpoint, { peerPort, advertisedPeerPort });
+  await member.start();
+  const missing = `does not reach this member at http://127.0.0.1:${advertisedPeerPort}`;
+  await until('the missing link to be told', () => member.log.includes(missing));
+  expect(await votes(client)).toBe(false);
+  await net.reopen('late');
+  await until('its vote', () => votes(client));
+}, 120_000);
+
+it('gives no vote to a member that reaches only the leader, and says so', async () => {
+  const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], network: true });
+  started.push(c);
+  const [{ net }, client] = [c, c.client(c.member(0))];
+  await c.moveLeader(c.member(0));
+  const [peerPort = 0] = await freePorts(1);
+  const advertisedPeerPort = (await net?.add('late', peerPort)) ?? 0;
+  net?.sever('late', 'm1');
+  const member = await joiner(c.member(0).endpoint, { peerPort, advertisedPeerPort });
+  member.spawn();
+  const added = await until('the learner', async () => (await client.members()).find((m) => m.isLearner));
+  net?.know('late', added.ID);
+  await until('the missing link to be told', () => /does not reach m1 at .*, and m1 does not reach this member at /.test(member.log));
+  expect(await votes(client)).toBe(false);
+  net?.heal();
+  await until('its vote', () => votes(client));
+}, 120_000);
+
+it('takes two at once, one after the other', async () => {
+  const { c, client } = await cluster('tsetcd');
+  const both = [await joiner(c.member(0).endpoint, { name: 'x' }), await joiner(c.member(0).url, { name: 'y' })];
+  for (const m of both) m.spawn();
+  await until('both votes', async () => (await votes(client, 'x')) && (await votes(client, 'y')), 90_000);
+  expect(await client.members()).toHaveLength(3);
+}, 120_000);
+
+describe('refuses, and the cluster stays as it is', () => {
+  it('what a look at itself or at the members forbids', async () => {
+    const { c, client } = await cluster('tsetcd');
+    const [own] = await client.members();
+    const there = c.member(0);
+    const taken = await joiner(there.endpoint, { clientPort: there.options.clientPort });
+    taken.spawn();
+    expect(await taken.exit).toEqual({ code: 1, signal: null });
+    expect(taken.log).toContain('address already in use');
+    expect(await refusal(await joiner(there.endpoint, { name: 'm0' }))).toContain(
+      `has a member called "m0" already, at ${own?.peerURLs[0]}`,
+    );
+    const [nobody] = await freePorts(1);
+    expect(await refusal(await joiner(`127.0.0.1:${nobody}`))).toContain('no answer from a cluster with a leader');
+    expect(await client.members()).toEqual([own]);
+
+    // Another one was added by hand and never started.
+    const [free] = await freePorts(1);
+    const { member } = await client.call(rpc.Cluster.memberAdd, { peerURLs: [`http://127.0.0.1:${free}`], isLearner: true });
+    expect(await refusal(await joiner(there.endpoint))).toContain(`tsetcd member remove ${member?.ID.toString(16)}`);
+    expect(await client.members()).toHaveLength(2);
+  }, 120_000);
+
+  it('while a member of three is down, and names it; and a member that has lost its data', async () => {
+    const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
+    await c.member(2).stop('SIGKILL');
+    const away = `No answer from m2 (http://127.0.0.1:${c.member(2).options.peerPort})`;
+    expect(await refusal(await joiner(c.member(0).endpoint))).toContain(away);
+    expect(await client.members()).toHaveLength(3);
+    const { clientPort, peerPort } = c.member(2).options;
+    const forgetful = await joiner(c.member(0).endpoint, { name: 'm2', clientPort, peerPort });
+    expect(await refusal(forgetful)).toContain('writes that it acknowledged could be lost');
+  }, 120_000);
+});
+
+it('asks a cluster with users and certificates by name and with its own certificate; the password is in no argument', async () => {
+  const authority = new Authority(join(place.dir, 'ca'));
+  const pair = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
+  const tls = ['--cert-file', pair.cert, '--key-file', pair.key, '--trusted-ca-file', authority.ca, '--client-cert-auth'];
+  const [clients = 0, peers = 0, clients2 = 0, peers2 = 0, plain = 0] = await freePorts(5);
+  const flags = (name: string, client: number, peer: number): string[] => [
+    ...['server', '--name', name, '--data-dir', join(place.dir, `tls-${name}`), '--listen-client-urls', `https://127.0.0.1:${client}`],
+    ...['--listen-peer-urls', `http://127.0.0.1:${peer}`, ...tls],
+  ];
+  const env = { ...process.env, TSETCD_JOIN_PASSWORD: 'secret' };
+  const one = spawn(process.execPath, [
+    ...[program, ...flags('one', clients, peers), '--bcrypt-cost=4', '--advertise-client-urls', `https://127.0.0.1:${clients}`],
+    ...['--initial-advertise-peer-urls', `http://127.0.0.1:${peers}`, '--listen-metrics-urls', `http://127.0.0.1:${plain}`],
+  ]);
+  started.push({ remove: async () => one.kill('SIGKILL') });
+  const ctl = (...words: string[]) =>
+    run(process.execPath, [
+      ...[program, `--endpoints=https://127.0.0.1:${clients}`, `--cacert=${authority.ca}`, `--cert=${pair.cert}`, `--key=${pair.key}`],
+      ...words,
+    ]);
+  await until('the first', async () => (await httpGet(`http://127.0.0.1:${plain}/health`).catch(() => undefined))?.status === 200);
+  for (const words of ['user add root:secret', 'user grant-role root root', 'auth enable'])
+    expect((await ctl(...words.split(' '))).code).toBe(0);
+
+  const two = (...more: string[]): string[] => [program, ...flags('two', clients2, peers2), '--join', `127.0.0.1:${clients}`, ...more];
+  const refused = await run(process.execPath, two());
+  expect(refused.stderr).toContain('the cluster has users, and adding a member takes one with the root role');
+  writeFileSync(join(place.dir, 'password'), 'wrong\n');
+  const wrong = await run(process.execPath, two('--join-user', 'root', '--join-password-file', join(place.dir, 'password')));
+  expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining('authentication failed')]);
+  const late = spawn(process.execPath, two('--join-user', 'root'), { env });
+  started.push({ remove: async () => late.kill('SIGKILL') });
+  let log = '';
+  late.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
+  await until('its vote', () => log.includes('has its vote'), 60_000);
+  expect(log).not.toContain('secret');
+  expect((await ctl('--user=root:secret', 'member', 'list')).stdout).toMatch(/started, two, .*, false\n/);
+}, 120_000);

@@ -1,0 +1,64 @@
+// SIGTERM under load: what a member took on it answers, and what it did not take is sent again.
+import { afterEach, expect, it, vi } from 'vitest';
+import { Client } from '../../../src/client/client.ts';
+import { EtcdError } from '../../../src/client/errors.ts';
+import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
+import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { oneMember, until } from '../../support/member.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+let member: Awaited<ReturnType<typeof oneMember>>;
+afterEach(() => member.remove());
+
+it.each([
+  ['grpc-js', connectGrpcJs],
+  ['http2', connectHttp2],
+])('leaves no write in doubt (%s)', async (_kind, connect) => {
+  member = await oneMember();
+  const client = new Client({ endpoints: [member.endpoint], connect });
+  const doubtful: string[] = [];
+  let done = 0;
+  let stopped = false;
+  const writer = async (name: number): Promise<void> => {
+    while (!stopped) {
+      try {
+        await client.put(`k/${name}`, String(done));
+        done++;
+      } catch (error) {
+        if (!(error instanceof EtcdError)) throw error;
+        if (!error.unsent) doubtful.push(error.message);
+      }
+    }
+  };
+  const writers = Array.from({ length: 50 }, (_, i) => writer(i));
+  await until('traffic', () => done > 500);
+  await member.stop();
+  const before = done;
+  await member.start();
+  await until('traffic again', () => done > before + 500);
+  stopped = true;
+  await Promise.all(writers);
+  expect(doubtful).toEqual([]);
+  client.close();
+});
+
+it('sends a long answer to its end, and does not wait for a watch', async () => {
+  member = await oneMember();
+  const client = new Client({ endpoints: [member.endpoint], connect: connectGrpcJs });
+  const value = new Uint8Array(1_000_000);
+  for (let i = 0; i < 40; i++) await client.put(`long/${i}`, value);
+  const watch = client.watch('k');
+  await client.get('k');
+  const answer = client.get('long/', { prefix: true });
+  // On its way: it goes before a read that comes behind it.
+  await client.get('k');
+  const from = Date.now();
+  const end = member.stop();
+  expect((await answer).kvs.length).toBe(40);
+  await end;
+  // The grace of a request is 7 s.
+  expect(Date.now() - from).toBeLessThan(6_500);
+  watch.cancel();
+  client.close();
+});

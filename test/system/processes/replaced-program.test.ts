@@ -1,0 +1,28 @@
+// A package manager or a build replaces the program's files while a member runs: the member goes on, with parts that it had not used before.
+import { cpSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { Auth } from '../../../src/api/gen/methods.ts';
+import { connect } from '../../../src/client/index.ts';
+import { oneMember, scratch, top } from '../../support/member.ts';
+
+it('a member outlives the files that it was started from', async () => {
+  const { dir, remove } = scratch();
+  for (const part of ['bin', 'dist', 'package.json']) cpSync(join(top, part), join(dir, part), { recursive: true });
+  symlinkSync(join(top, 'node_modules'), join(dir, 'node_modules'));
+  const link = join(dir, 'bin/etcd');
+  symlinkSync('tsetcd', link);
+  const member = await oneMember({ link });
+  const client = connect({ endpoints: [member.endpoint] });
+  try {
+    rmSync(join(dir, 'dist'), { recursive: true });
+    // Many writes at once want the thread for the log, and a password wants the thread for hashes.
+    for (let round = 0; round < 10; round++) await Promise.all(Array.from({ length: 50 }, (_, i) => client.put(`k/${i}`, 'x'.repeat(200))));
+    await client.call(Auth.userAdd, { name: 'root', password: 'secret' });
+    expect((await client.get('k/', { prefix: true })).kvs).toHaveLength(50);
+  } finally {
+    client.close();
+    await member.remove();
+    remove();
+  }
+});

@@ -1,0 +1,135 @@
+// Members that start with empty directories while others were restored from a backup get the data from those.
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { type Client, rpc } from '../../../src/client/index.ts';
+import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { command, httpGet, type MemberProcess, referenceBin, run, until } from '../../support/member.ts';
+
+let cluster: ProcessCluster;
+
+async function backUp(member: MemberProcess): Promise<string> {
+  const file = `${member.options.dataDir}.snapshot`;
+  const [program = '', ...args] = command;
+  expect((await run(program, [...args, 'snapshot', 'save', file, `--endpoints=${member.endpoint}`])).code).toBe(0);
+  return file;
+}
+
+/** Stops all members after a backup, removes their data, and restores it for `restored`, or another backup for `others`. */
+async function restoreFor(
+  restored: readonly number[],
+  fill: (client: Client) => Promise<unknown> = (client) => client.put('old', 'value'),
+  others: Readonly<Record<number, string>> = {},
+): Promise<void> {
+  await fill(cluster.client(cluster.member(0)));
+  const own = await backUp(cluster.member(0));
+  for (const m of cluster.members) await m.stop('SIGKILL');
+  for (const m of cluster.members) rmSync(m.options.dataDir, { recursive: true });
+  for (const i of restored) {
+    const { kind, name, dataDir, initialCluster, peerPort } = cluster.member(i).options;
+    const flags = [`--name=${name}`, `--data-dir=${dataDir}`, `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`];
+    const file = others[i] ?? own;
+    const [tool = '', ...words] = kind === 'etcd' ? [join(referenceBin, 'etcdutl')] : command;
+    expect((await run(tool, [...words, 'snapshot', 'restore', file, ...flags, `--initial-cluster=${initialCluster}`])).code).toBe(0);
+  }
+}
+
+/** Waits until a member talks to others. */
+const runs = ({ options }: MemberProcess): Promise<unknown> =>
+  until('the member to run', async () => {
+    const answer = await httpGet(`http://127.0.0.1:${options.peerPort}/members`).catch(() => undefined);
+    return answer?.status === 200;
+  });
+
+const valueOn = async (m: MemberProcess, key: string): Promise<string | undefined> =>
+  (await cluster.client(m).get(key)).kvs[0]?.value.toString();
+
+async function expectOneStore(): Promise<void> {
+  await cluster.client(cluster.member(0)).put('new', 'value');
+  for (const m of cluster.members) expect([await valueOn(m, 'old'), await valueOn(m, 'new')]).toEqual(['value', 'value']);
+  await cluster.converged();
+}
+
+describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (kind) => {
+  beforeEach(async () => {
+    cluster = await ProcessCluster.start({ kinds: [kind, 'tsetcd', 'tsetcd'] });
+  });
+  afterEach(() => cluster.remove());
+
+  it('a member that starts later gets the restored data', async () => {
+    await restoreFor([0, 1]);
+    for (const m of cluster.members.slice(0, 2)) m.spawn();
+    for (const m of cluster.members.slice(0, 2)) await m.ready();
+    await cluster.member(2).start();
+    await expectOneStore();
+  }, 300_000);
+
+  it('a member that starts later gets the users of a backup without keys', async () => {
+    await restoreFor([0, 1], (client) => client.call(rpc.Auth.userAdd, { name: 'ann', password: 'secret' }));
+    for (const m of cluster.members.slice(0, 2)) m.spawn();
+    for (const m of cluster.members.slice(0, 2)) await m.ready();
+    await cluster.member(2).start();
+    expect(await cluster.client(cluster.member(2)).call(rpc.Auth.userList, {})).toMatchObject({ users: ['ann'] });
+    // Its own copy, when the others have followed it.
+    await cluster.client(cluster.member(2)).call(rpc.Auth.userAdd, { name: 'bob', password: 'secret' });
+    await cluster.converged();
+  }, 300_000);
+
+  it('a member restored from another backup that ends at the same revision serves nobody', async () => {
+    const other = await ProcessCluster.start({ kinds: ['tsetcd'] });
+    try {
+      await other.client(other.member(0)).put('old', 'other');
+      await restoreFor([0, 1, 2], undefined, { 2: await backUp(other.member(0)) });
+    } finally {
+      await other.remove();
+    }
+    const last = cluster.member(2);
+    for (const m of cluster.members.slice(0, 2)) m.spawn();
+    for (const m of cluster.members.slice(0, 2)) await m.ready();
+    last.spawn();
+    expect(await last.exit).toEqual({ code: 20, signal: null });
+    expect(last.log).toContain('restored from another backup');
+  }, 300_000);
+
+  it('two members that start after the only restored one get its data', async () => {
+    await restoreFor([0]);
+    cluster.member(0).spawn();
+    await runs(cluster.member(0));
+    for (const m of cluster.members.slice(1)) m.spawn();
+    for (const m of cluster.members) await m.ready();
+    await expectOneStore();
+  }, 300_000);
+
+  it('a member that started empty before them serves nobody, also when it is started again', async () => {
+    await restoreFor([0, 1]);
+    const [a, , last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+    last.spawn();
+    await runs(last);
+    for (const m of cluster.members.slice(0, 2)) m.spawn();
+    expect(await last.exit).toEqual({ code: 20, signal: null });
+    expect(last.log).toContain('this one lacks data of it');
+    for (const m of cluster.members.slice(0, 2)) await m.ready();
+    expect(await valueOn(a, 'old')).toBe('value');
+    // Nor while they are away: with others like it, it would elect a leader.
+    for (const m of cluster.members.slice(0, 2)) await m.stop();
+    last.spawn();
+    expect(await last.exit).toEqual({ code: 20, signal: null });
+    expect(last.log).toContain('this one lacks data of it');
+    // With others like it, it would serve without the backup.
+    expect(last.log).not.toContain('Remove this file instead');
+  }, 300_000);
+
+  it('a restored member does not serve beside others that were founded without its data', async () => {
+    await restoreFor([2]);
+    const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+    for (const m of [a, b]) m.spawn();
+    for (const m of [a, b]) await m.ready();
+    for (let i = 0; i < 30; i++) await cluster.client(b).put('new', `${i}`);
+    // A supervisor starts it again, when it has taken a snapshot of the others' log and its own data.
+    for (let i = 0; i < 2; i++) {
+      last.spawn({ ETCD_SNAPSHOT_COUNT: '10' });
+      expect(await last.exit).toEqual({ code: 20, signal: null });
+    }
+    expect(last.log).toContain('the others run without that data');
+  }, 300_000);
+});

@@ -1,0 +1,77 @@
+// The judgement of who is there, on members that serve, are cut off, want a login, advertise names that lead nowhere, or are gone.
+import { afterEach, describe, expect, it } from 'vitest';
+import { clusterHealth, rpc } from '../../../src/client/index.ts';
+import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { nobody } from '../../support/nobody.ts';
+import { reference, until } from '../../support/member.ts';
+
+const started: ProcessCluster[] = [];
+afterEach(async () => {
+  for (const c of started.splice(0)) await c.remove();
+});
+async function cluster(options: ClusterOptions): Promise<ProcessCluster> {
+  const c = await ProcessCluster.start(options);
+  started.push(c);
+  return c;
+}
+const three = (kind: Kind): { kinds: Kind[] } => ({ kinds: [kind, kind, kind] });
+
+interface Seen {
+  readonly spare: number;
+  readonly members: readonly string[];
+}
+async function seen(endpoints: readonly string[], more: object = {}): Promise<Seen> {
+  const { members, spare } = await clusterHealth({ endpoints, ...more });
+  return { spare, members: members.map((m) => `${m.name} ${m.presence}`).sort() };
+}
+
+const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+
+describe.each(kinds)('of three members of %s', { timeout: 120_000 }, (kind) => {
+  it('one that is stopped is gone, and one that has lost its peers is cut off', async () => {
+    const c = await cluster({ ...three(kind), network: true });
+    const { endpoint } = c.member(0);
+    await until('all to serve', async () => (await seen([endpoint])).spare === 1);
+    expect(await seen([endpoint])).toEqual({ spare: 1, members: ['m0 serves', 'm1 serves', 'm2 serves'] });
+    for (const other of ['m0', 'm1']) {
+      c.net?.cut('m2', other);
+      c.net?.cut(other, 'm2');
+    }
+    // If m2 led, the others have no leader for a moment.
+    await until('m2 alone to miss a leader', async () => (await seen([endpoint])).members.join() === 'm0 serves,m1 serves,m2 cut-off');
+    expect((await seen([endpoint])).spare).toBe(0);
+    c.net?.heal();
+    await until('all to serve again', async () => (await seen([endpoint])).spare === 1);
+  });
+
+  it('each is there although nobody from here reaches it, until it is stopped', async () => {
+    const c = await cluster({ ...three(kind), args: ['--advertise-client-urls', `http://${nobody}`] });
+    const { endpoint } = c.member(0);
+    await until('peers to be connected', async () => (await seen([endpoint])).spare === 1);
+    expect((await seen([endpoint])).members).toEqual(['m0 serves', 'm1 unreachable', 'm2 unreachable']);
+    await c.member(2).stop('SIGKILL');
+    await until('m2 to be missed', async () => (await seen([endpoint])).members[2] === 'm2 gone');
+    expect((await seen([endpoint])).spare).toBe(0);
+  });
+
+  it('those that want a login live, and a login shows the same as before', async () => {
+    const c = await cluster(three(kind));
+    const client = c.client(c.member(0));
+    const { members } = await client.call(rpc.Cluster.memberList, {});
+    await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
+    await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(rpc.Auth.authEnable, {});
+    const endpoints = c.members.map((m) => m.endpoint);
+    const { members: found } = await clusterHealth({ endpoints }, { members });
+    expect(found.map((m) => [m.mayLive, m.takesPart])).toEqual([
+      [true, true],
+      [true, true],
+      [true, true],
+    ]);
+    const serves = { spare: 1, members: ['m0 serves', 'm1 serves', 'm2 serves'] };
+    expect(await seen(endpoints, { username: 'root', password: () => 'secret' })).toEqual(serves);
+    // A token that is kept, and no longer known.
+    const tokens = { load: () => 'stale.1', save: () => undefined };
+    expect(await seen(endpoints, { username: 'root', password: 'secret', tokens })).toEqual(serves);
+  });
+});

@@ -1,0 +1,149 @@
+// A member far behind catches up by a snapshot while the others are written to, and the leader's puts go on much as before.
+// `npm run bench -- catch-up` measures the same with large stores, beside a real etcd.
+import { afterEach, describe, expect, it } from 'vitest';
+import { connect, rpc, type Client } from '../../../../src/client/index.ts';
+import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { ProcessCluster } from '../../../support/cluster.ts';
+import { type MemberProcess, until } from '../../../support/member.ts';
+import { quantile } from './experiment.ts';
+
+const putsPerSecond = 200;
+const args = ['--log-level', 'info', '--snapshot-count', '1000', '--snapshot-catchup-entries', '500'];
+
+/** Puts at a fixed rate, whether or not the ones before are answered. */
+class PutLoad {
+  readonly done: { readonly at: number; readonly ms: number }[] = [];
+  /** Why puts failed, and how often. */
+  readonly errors = new Map<string, number>();
+  #sent = 0;
+  readonly #clients: Client[];
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(endpoint: string, rate: number) {
+    this.#clients = Array.from({ length: 8 }, () => connect({ endpoints: [endpoint], requestTimeoutMs: 20_000, connect: connectHttp2 }));
+    const began = performance.now();
+    const value = 'v'.repeat(256);
+    this.#timer = setInterval(() => {
+      for (const due = ((performance.now() - began) / 1000) * rate; this.#sent < due; this.#sent++) {
+        const at = performance.now();
+        this.#clients[this.#sent % 8]?.put(`load/${this.#sent % 10_000}`, value).then(
+          () => this.done.push({ at, ms: performance.now() - at }),
+          (error: unknown) => {
+            const name = error instanceof Error ? error.message : String(error);
+            this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
+          },
+        );
+      }
+    }, 2);
+  }
+
+  get failed(): number {
+    return [...this.errors.values()].reduce((sum, n) => sum + n, 0);
+  }
+
+  /** Of the puts that began in [from, to), sorted. */
+  between(from: number, to: number): number[] {
+    return this.done.flatMap((d) => (d.at >= from && d.at < to ? [d.ms] : [])).sort((a, b) => a - b);
+  }
+
+  async stop(): Promise<void> {
+    clearInterval(this.#timer);
+    await until('the last answers', () => this.done.length + this.failed >= this.#sent);
+    for (const c of this.#clients) c.close();
+  }
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+describe('catching up', () => {
+  let cluster: ProcessCluster | undefined;
+  let load: PutLoad | undefined;
+  afterEach(async () => {
+    await load?.stop();
+    await cluster?.remove();
+    load = cluster = undefined;
+  });
+
+  /** What `begin` sets off ends when `member` has all that the leader has applied. */
+  async function besidePuts(leader: MemberProcess, begin: () => Promise<MemberProcess>): Promise<void> {
+    const puts = (load = new PutLoad(leader.endpoint, putsPerSecond));
+    await sleep(200);
+    const before = performance.now();
+    await sleep(2000);
+    const started = performance.now();
+    const member = await begin();
+    const status = (m: MemberProcess): Promise<{ readonly raftAppliedIndex: number } | undefined> =>
+      cluster!
+        .client(m)
+        .call(rpc.Maintenance.status, {}, { timeoutMs: 2000 })
+        .catch(() => undefined);
+    await until(
+      'the member to catch up',
+      async () => {
+        const [a, b] = [await status(leader), await status(member)];
+        return a !== undefined && b !== undefined && b.raftAppliedIndex > a.raftAppliedIndex - putsPerSecond / 2;
+      },
+      180_000,
+    );
+    const ended = performance.now();
+    const [calm, busy] = [puts.between(before, started), puts.between(started, ended)];
+    await puts.stop();
+    load = undefined;
+    expect(puts.failed, JSON.stringify([...puts.errors])).toBeLessThan(puts.done.length / 100);
+    // The slowest puts depend on the machine's load; the median one waits for nothing but the leader's disk and one follower's.
+    expect(quantile(busy, 0.5)).toBeLessThan(20 + 5 * quantile(calm, 0.5));
+    expect(member.log).toContain('applied snapshot');
+    const { isLearner } = await cluster!.client(member).status();
+    if (isLearner) {
+      const ID = await cluster!.id(member);
+      await until('the promotion', () =>
+        cluster!
+          .client(leader)
+          .call(rpc.Cluster.memberPromote, { ID })
+          .then(
+            () => true,
+            () => false,
+          ),
+      );
+    }
+    await cluster!.converged();
+    await cluster!.client(member).put('caught/up', 'x');
+  }
+
+  it('a member that was away', async () => {
+    const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
+    const leader = await there.leader();
+    const away = there.members.find((m) => m !== leader) as MemberProcess;
+    await there.client(leader).put('x', 'x');
+    await away.stop('SIGKILL');
+    const client = there.client(leader);
+    for (let i = 0; i < 8; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`away/${n}`, `${i}`)));
+    await besidePuts(leader, async () => {
+      away.spawn();
+      return Promise.resolve(away);
+    });
+  }, 400_000);
+
+  it('a member that has nothing', async () => {
+    const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
+    const leader = await there.leader();
+    const client = there.client(leader);
+    for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
+    await besidePuts(leader, async () => {
+      const joiner = await there.joiner('m3', 'tsetcd', async (url) => {
+        // Members connected for less than five seconds count as unhealthy.
+        await until('the learner to be added', () =>
+          client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).then(
+            () => true,
+            (e: unknown) => {
+              if (!(e instanceof Error) || !e.message.includes('unhealthy cluster')) throw e;
+              return false;
+            },
+          ),
+        );
+      });
+      joiner.spawn();
+      return joiner;
+    });
+  }, 600_000);
+});

@@ -1,0 +1,57 @@
+// Three members under mixed requests while they are killed, paused and cut off from each other: all of tsetcd, and some of them a real etcd, as during a
+// move from one to the other. Here each fault that takes the leader away once, and some others. The whole experiment, ten minutes of each cluster:
+// TSETCD_CHAOS_SECONDS=600 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test test/system/robustness/chaos/chaos.test.ts
+// One fault again and again: TSETCD_CHAOS_FAULTS='deafen leader*20,kill leader*20'
+import { describe, expect, it } from 'vitest';
+import type { Kind } from '../../../support/cluster.ts';
+import { reference } from '../../../support/member.ts';
+import { experiment, type Fault, quantile } from './experiment.ts';
+
+const seconds = Number(process.env['TSETCD_CHAOS_SECONDS'] ?? 0);
+const mixed = reference('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
+/** One kind of all members, or each one's own. */
+const clusters = (process.env['TSETCD_CHAOS_KINDS'] ?? `tsetcd${mixed}`).split(',');
+const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
+const some: readonly Fault[] = ['kill leader', 'pause leader', 'isolate leader', 'kill all'];
+/** What the two programs must agree on: who leads, what was acknowledged, and what a member lacks that was away. */
+const someMixed: readonly Fault[] = ['kill leader', 'isolate leader', 'kill all'];
+const chosen = process.env['TSETCD_CHAOS_FAULTS']?.split(',').flatMap((f) => {
+  const [fault, times] = f.split('*');
+  return Array.from({ length: Number(times ?? 1) }, () => fault as Fault);
+});
+const electionMs = 1000;
+
+describe(`a cluster under faults (seed ${seed})`, () => {
+  it.each(clusters)(
+    '%s',
+    async (cluster) => {
+      const [first, second, third] = cluster.split('+') as [Kind, Kind?, Kind?];
+      const r = await experiment({
+        kinds: [first, second ?? first, third ?? first],
+        seed,
+        seconds,
+        clients: seconds === 0 ? 32 : 96,
+        rate: seconds === 0 ? 500 : 800,
+        ...(seconds === 0 ? { faults: chosen ?? (second === undefined ? some : someMixed) } : {}),
+      });
+      const ms = (share: number): string => quantile(r.leaderless, share).toFixed(0);
+      console.log(
+        `${cluster}, seed ${seed}: ${r.seconds.toFixed(0)} s, ${[...r.faults].map(([f, n]) => `${f} ${n}`).join(', ')}; ` +
+          `${(r.operations / r.seconds).toFixed(0)} requests/s (${((100 * r.answered) / r.operations).toFixed(1)} % answered), ${r.revisions} revisions; ` +
+          `without a leader: ${r.leaderless.length} times, median ${ms(0.5)}, p95 ${ms(0.95)}, longest ${ms(1)} ms ` +
+          `(${[...r.leaderlessBy].map(([f, times]) => `${f} ${times.map((t) => t.toFixed(0)).join(' ')}`).join('; ')}); ` +
+          `errors ${JSON.stringify([...r.errors])}`,
+      );
+      expect(r.problems).toEqual([]);
+      expect(r.answered).toBeGreaterThan(r.operations / 2);
+      expect(r.leaderless.length).toBeGreaterThan(0);
+      // What tsetcd is held to; a real etcd is there to be compared with (a deafened leader takes it up to 3.2 s).
+      if (seconds > 0 && cluster === 'tsetcd') {
+        expect(r.answered / r.seconds).toBeGreaterThan(200);
+        expect(quantile(r.leaderless, 0.95)).toBeLessThan(3000);
+        expect(quantile(r.leaderless, 1)).toBeLessThan(10 * electionMs);
+      }
+    },
+    240_000 + seconds * 2000 + (chosen?.length ?? 0) * 20_000,
+  );
+});

@@ -1,0 +1,281 @@
+// A member dies at a named place while others ask: acknowledged writes, revisions, watches and hashes are right afterwards, of a member alone and of
+// three. The same cluster goes through one place after the other. Here a sample; every place: TSETCD_FAILPOINTS=all npm test chaos/failpoint-sweep
+// `beforeCheckpointInLeaseRenew` is not among them: its path opens five minutes after a lease was granted.
+import { request } from 'node:http';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { connect, rpc, type Client } from '../../../../src/client/index.ts';
+import { failpointNames } from '../../../../src/host/failpoints.ts';
+import { ProcessCluster } from '../../../support/cluster.ts';
+import { freePorts, type MemberProcess, until } from '../../../support/member.ts';
+import { check } from './checker.ts';
+import { prefix, Traffic, WatchLog } from './traffic.ts';
+
+const all = process.env['TSETCD_FAILPOINTS'] === 'all';
+const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
+
+type Role = 'leader' | 'follower';
+/** What leads a member there. Nothing: the traffic does. */
+type Cause =
+  'traffic' | 'compact' | 'defrag' | 'snapshot' | 'members' | 'start' | 'rangeStream' | 'timeToLive' | 'renewElsewhere' | 'askElsewhere';
+
+interface Place {
+  readonly role: Role;
+  readonly cause: Cause;
+  /** A member alone never gets there. */
+  readonly three?: boolean;
+  readonly sample?: boolean;
+  readonly terms?: string;
+}
+
+const places: Readonly<Record<string, Place>> = {
+  raftBeforeLeaderSend: { role: 'leader', cause: 'traffic', three: true, sample: true },
+  raftBeforeFollowerSend: { role: 'follower', cause: 'traffic', three: true },
+  raftBeforeSave: { role: 'leader', cause: 'traffic' },
+  raftAfterSave: { role: 'follower', cause: 'traffic' },
+  raftBeforeAdvance: { role: 'leader', cause: 'traffic' },
+  raftDropHeartbeat: { role: 'leader', cause: 'traffic', three: true },
+  raftBeforeSaveSnap: { role: 'follower', cause: 'snapshot', three: true },
+  raftBeforeWALSaveSnaphot: { role: 'follower', cause: 'snapshot', three: true },
+  raftAfterSaveSnap: { role: 'follower', cause: 'snapshot', three: true },
+  raftBeforeApplySnap: { role: 'follower', cause: 'snapshot', three: true },
+  applyBeforeOpenSnapshot: { role: 'follower', cause: 'snapshot', three: true },
+  applyAfterOpenSnapshot: { role: 'follower', cause: 'snapshot', three: true, sample: true },
+  raftAfterApplySnap: { role: 'follower', cause: 'snapshot', three: true },
+  raftAfterWALRelease: { role: 'follower', cause: 'snapshot', three: true },
+  beforeApplyOneEntryNormal: { role: 'follower', cause: 'traffic', terms: '30*off->panic' },
+  beforeApplyOneConfChange: { role: 'leader', cause: 'members', sample: true },
+  afterIsMemberExist: { role: 'follower', cause: 'members' },
+  beforePublishing: { role: 'follower', cause: 'start' },
+  walBeforeSync: { role: 'leader', cause: 'traffic' },
+  walAfterSync: { role: 'leader', cause: 'traffic' },
+  beforeCommit: { role: 'follower', cause: 'traffic' },
+  afterCommit: { role: 'leader', cause: 'traffic' },
+  beforeStartDBTxn: { role: 'leader', cause: 'traffic' },
+  afterStartDBTxn: { role: 'follower', cause: 'traffic' },
+  commitBeforePreCommitHook: { role: 'leader', cause: 'traffic' },
+  commitAfterPreCommitHook: { role: 'follower', cause: 'traffic' },
+  beforeWritebackBuf: { role: 'leader', cause: 'traffic', terms: '10*off->panic' },
+  afterWritebackBuf: { role: 'follower', cause: 'traffic', terms: '10*off->panic' },
+  compactBeforeCommitScheduledCompact: { role: 'leader', cause: 'compact' },
+  compactAfterCommitScheduledCompact: { role: 'follower', cause: 'compact' },
+  compactAfterAcquiredBatchTxLock: { role: 'leader', cause: 'compact' },
+  compactBeforeCommitBatch: { role: 'follower', cause: 'compact' },
+  compactAfterCommitBatch: { role: 'leader', cause: 'compact', sample: true },
+  compactBeforeSetFinishedCompact: { role: 'follower', cause: 'compact' },
+  compactAfterSetFinishedCompact: { role: 'leader', cause: 'compact' },
+  defragBeforeCopy: { role: 'leader', cause: 'defrag' },
+  defragBeforeRename: { role: 'follower', cause: 'defrag' },
+  defragOpenFileError: { role: 'follower', cause: 'defrag' },
+  defragdbFail: { role: 'leader', cause: 'defrag' },
+  beforeSendWatchResponse: { role: 'follower', cause: 'traffic' },
+  beforeRangeStreamChunk: { role: 'leader', cause: 'rangeStream' },
+  beforeLookupWhenLeaseTimeToLive: { role: 'leader', cause: 'timeToLive' },
+  beforeServeHTTPLeaseRenew: { role: 'leader', cause: 'renewElsewhere', three: true },
+  beforeLookupWhenForwardLeaseTimeToLive: { role: 'leader', cause: 'askElsewhere', three: true },
+  checkpointBeforePages: { role: 'follower', cause: 'defrag' },
+  checkpointBeforePublish: { role: 'leader', cause: 'defrag' },
+  checkpointAfterPublish: { role: 'follower', cause: 'defrag' },
+  rewriteBeforeBatch: { role: 'leader', cause: 'defrag' },
+  rewriteBeforeSwap: { role: 'follower', cause: 'defrag' },
+  rewriteAfterSwap: { role: 'leader', cause: 'defrag' },
+};
+
+it('knows every place', () => {
+  expect([...failpointNames].filter((n) => n !== 'beforeCheckpointInLeaseRenew').sort()).toEqual(Object.keys(places).sort());
+});
+
+describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
+  const random = new SeededRandom(seed);
+  const names = Object.entries(places).flatMap(([name, p]) =>
+    (size === 1 && p.three === true) || (!all && (p.sample !== true || (size === 1 && p.cause === 'traffic'))) ? [] : [name],
+  );
+  let cluster: ProcessCluster;
+  let control: readonly number[];
+  let traffic: Traffic;
+  let watches: WatchLog[];
+  let compacted = 0;
+
+  beforeAll(async () => {
+    control = await freePorts(size);
+    cluster = await ProcessCluster.start({
+      kinds: Array.from({ length: size }, () => 'tsetcd' as const),
+      args: ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--compaction-batch-limit=50', '--compaction-sleep-interval=1ms'],
+      envOf: (i) => ({ GOFAIL_HTTP: `127.0.0.1:${control[i]}` }),
+    });
+    const endpoints = cluster.members.map((m) => m.endpoint);
+    watches = endpoints.map((e, i) => new WatchLog(`the watch at m${i}`, [e]));
+    traffic = new Traffic({ endpoints, random, clients: 16, rate: 250 });
+    traffic.start();
+  });
+  afterAll(async () => {
+    await traffic?.stop();
+    for (const w of watches ?? []) w.close();
+  });
+
+  const enable = (member: MemberProcess, name: string, terms: string): Promise<number> =>
+    new Promise((resolve, reject) => {
+      const port = control[cluster.members.indexOf(member)];
+      const r = request({ method: 'PUT', path: `/${name}`, host: '127.0.0.1', port, agent: false }, (response) => {
+        response.resume().on('end', () => resolve(response.statusCode ?? 0));
+      });
+      r.on('error', reject);
+      r.end(terms);
+    });
+
+  const written = async (n: number): Promise<void> => {
+    const floor = traffic.highest + n;
+    await until(`${n} revisions more`, () => traffic.highest >= floor, 60_000);
+  };
+
+  const compact = async (client: Client): Promise<void> => {
+    await until('something to compact', () => Math.min(...watches.map((w) => w.last)) > compacted + 60);
+    compacted = Math.min(...watches.map((w) => w.last)) - 20;
+    await client.compact(compacted, { physical: true, timeoutMs: 5000 });
+  };
+
+  /** Has the victim reach the place; what is asked for may fail. */
+  const lead = async (name: string, { cause, terms = 'panic' }: Place, victim: MemberProcess): Promise<void> => {
+    const client = connect({ endpoints: [victim.endpoint], requestTimeoutMs: 5000 });
+    const elsewhere = connect({
+      endpoints: cluster.members.filter((m) => size === 1 || m !== victim).map((m) => m.endpoint),
+      requestTimeoutMs: 5000,
+    });
+    try {
+      const on = { GOFAIL_FAILPOINTS: `${name}=${terms}` };
+      if (cause === 'start') {
+        await victim.stop('SIGTERM');
+        victim.spawn(on);
+        return;
+      }
+      if (cause === 'snapshot') {
+        // A leader keeps its log whole for half a minute after it has sent a snapshot to somebody: then there is none to be had, and once more.
+        for (let attempt = 0; attempt < 6; attempt++) {
+          await victim.stop('SIGKILL');
+          await written(400);
+          victim.spawn(on);
+          const served = await Promise.race([victim.exit?.then(() => false), victim.ready().then(() => true)]).catch(() => false);
+          if (served !== true) return;
+          await new Promise((resolve) => setTimeout(resolve, 5000));
+        }
+        return;
+      }
+      const { ID: lease } = await elsewhere.grantLease(600);
+      const { member: stray } =
+        cause !== 'members'
+          ? { member: undefined }
+          : await until('the members to be connected', () =>
+              elsewhere.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner: true }).catch(() => undefined),
+            );
+      expect(await enable(victim, name, terms)).toBe(204);
+      switch (cause) {
+        case 'compact':
+          await compact(elsewhere);
+          break;
+        case 'defrag':
+          await compact(elsewhere);
+          await client.call(rpc.Maintenance.defragment, {}, { timeoutMs: 20_000 });
+          break;
+        case 'members':
+          await elsewhere.call(rpc.Cluster.memberRemove, { ID: stray?.ID ?? 0n });
+          break;
+        case 'rangeStream': {
+          const { stream } = await client.connection.stream(rpc.KV.rangeStream);
+          stream.send({ key: Buffer.from('k'), rangeEnd: Buffer.from('l') });
+          stream.halfClose();
+          break;
+        }
+        case 'timeToLive':
+          await client.leaseTimeToLive(lease);
+          break;
+        case 'renewElsewhere':
+          await elsewhere.keepLeaseOnce(lease);
+          break;
+        case 'askElsewhere':
+          await elsewhere.leaseTimeToLive(lease);
+          break;
+        case 'traffic':
+          break;
+      }
+    } catch {
+      // It died on the way, as it should; when it did not, that shows below.
+    } finally {
+      void victim.exit?.then(() => {
+        client.close();
+        elsewhere.close();
+      });
+    }
+  };
+
+  it.each(names)(
+    '%s',
+    async (name) => {
+      const place = places[name] as Place;
+      // After a failed case.
+      for (const m of cluster.members) if (m.child === undefined) await m.start();
+      await written(20);
+      const leader = await cluster.leader();
+      const victim =
+        place.role === 'leader' || size === 1
+          ? leader
+          : (cluster.members.filter((m) => m !== leader)[random.u32() % (size - 1)] as MemberProcess);
+      await lead(name, place, victim);
+      const exit = await Promise.race([victim.exit, new Promise((resolve) => setTimeout(() => resolve('still there'), 30_000).unref())]);
+      if (exit === 'still there') await victim.stop('SIGKILL');
+      expect(exit).toEqual({ code: 2, signal: null });
+      expect(victim.log.split('\n').filter((l) => l.startsWith('panic: failpoint panic')).length).toBeGreaterThan(0);
+      victim.child = undefined;
+      if (size > 1) await written(20);
+      await victim.start();
+      await sameHashes();
+    },
+    200_000,
+  );
+
+  /** At one revision, while writes go on. */
+  async function sameHashes(): Promise<void> {
+    await until(
+      'equal hashes',
+      async () => {
+        const revision = traffic.highest;
+        const hashes = await Promise.all(
+          cluster.members.map((m) =>
+            cluster
+              .client(m)
+              .call(rpc.Maintenance.hashKV, { revision })
+              .then(
+                (r) => `${r.hash} ${r.compactRevision}`,
+                () => undefined,
+              ),
+          ),
+        );
+        return hashes[0] !== undefined && new Set(hashes).size === 1;
+      },
+      60_000,
+    );
+  }
+
+  it(
+    'has lost nothing and invented nothing',
+    async () => {
+      const began = performance.now();
+      await traffic.stop();
+      const stopped = performance.now();
+      const end = await cluster.converged();
+      await until('the watches to be told everything', () => watches.every((w) => w.last >= end || w.problems.length > 0), 60_000);
+      const told = performance.now();
+      for (const w of watches) {
+        expect(w.problems).toEqual([]);
+        expect(JSON.stringify(w.revisions) === JSON.stringify(watches[0]?.revisions), 'all watches tell the same').toBe(true);
+      }
+      expect(check(traffic.operations, watches[0]?.revisions ?? [], (key) => !key.startsWith(prefix))).toEqual([]);
+      if (all) {
+        const ms = [stopped - began, told - stopped, performance.now() - told].map((t) => t.toFixed(0));
+        console.log(
+          `SWEEP | ${size} | ${names.length} places | ${traffic.operations.length} requests, ${end} revisions | at its end ${ms.join(' ')} ms |`,
+        );
+      }
+    },
+    all ? 900_000 : 120_000,
+  ); // A quarter of an hour of history takes its time to be looked through.
+});

@@ -1,0 +1,66 @@
+// The disk of one member changes what was written. The others have it, so the member repairs itself: while it runs, and before it starts.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, it } from 'vitest';
+import { ProcessCluster } from '../../support/cluster.ts';
+import type { MemberProcess } from '../../support/member.ts';
+
+const sector = 4096;
+
+let cluster: ProcessCluster;
+afterEach(() => cluster.remove());
+
+/** Three members with the same keys; one that does not lead is stopped. */
+async function stoppedBy(signal: NodeJS.Signals): Promise<MemberProcess> {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  const client = cluster.client(cluster.member(0));
+  for (let i = 0; i < 120; i++) await client.put(`key/${i % 60}`, `value ${i}. ${'x'.repeat(90)}`);
+  await cluster.converged();
+  const leader = await cluster.leader();
+  const victim = cluster.members.find((m) => m !== leader) as MemberProcess;
+  await victim.stop(signal);
+  return victim;
+}
+
+/** Changes the stored log from where a text stands in it. */
+function damage(victim: MemberProcess, text: string, change: (bytes: Buffer, at: number) => void): void {
+  const snap = join(victim.options.dataDir, 'member/snap');
+  for (const name of readdirSync(snap, { recursive: true, encoding: 'utf8' })) {
+    if (!name.endsWith('.seg')) continue;
+    const bytes = readFileSync(join(snap, name));
+    const at = bytes.indexOf(text);
+    if (at < 0) continue;
+    change(bytes, at);
+    writeFileSync(join(snap, name), bytes);
+    return;
+  }
+  throw new Error(`${text} is in no segment`);
+}
+
+it('a compaction over a lost sector waits for its rows, and the member goes on', async () => {
+  const victim = await stoppedBy('SIGTERM');
+  damage(victim, 'value 70.', (bytes, at) => bytes.fill(0, at - (at % sector), at - (at % sector) + sector));
+  await victim.start();
+  const client = cluster.client(cluster.running.find((m) => m !== victim) as MemberProcess);
+  const { header } = await client.put('last', 'x');
+  await client.compact(header?.revision ?? 0, { physical: true });
+  await cluster.converged();
+  expect(victim.log).toContain('repaired a damaged row');
+}, 180_000);
+
+it('a start that has to read a damaged row fetches it from the others', async () => {
+  const victim = await stoppedBy('SIGKILL');
+  damage(victim, 'value 70.', (bytes, at) => void (bytes[at] = 0x21));
+  await victim.start();
+  await cluster.converged();
+  expect(victim.log).toContain('repaired a damaged row');
+}, 180_000);
+
+it('a start that cannot tell what is lost says how to replace the member', async () => {
+  const victim = await stoppedBy('SIGKILL');
+  damage(victim, 'value 70.', (bytes, at) => bytes.fill(0, at - (at % sector), at - (at % sector) + sector));
+  victim.spawn();
+  expect((await victim.exit)?.code).toBe(20);
+  victim.child = undefined;
+  expect(victim.log).toMatch(/tsetcd cluster replace [0-9a-f]{16} --name m\d --peer-urls http:/);
+}, 180_000);

@@ -1,0 +1,32 @@
+// Random accidents and operators who make mistakes: see drill/drill.ts. TSETCD_DRILLS says how many, TSETCD_SEED where they begin.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { top } from '../../support/member.ts';
+import { drills, type DrillResult } from './drill/drills.mjs';
+import { faults } from './drill/known-faults.mjs';
+
+const count = Number(process.env['TSETCD_DRILLS'] ?? 8);
+const first = Number(process.env['TSETCD_SEED'] ?? 1);
+const isLong = process.env['TSETCD_DRILLS'] !== undefined;
+
+it(`${count} drills from seed ${first}`, { timeout: count * 60_000, retry: 0 }, async () => {
+  const faults: string[] = [];
+  const onResult = ({ seed, fault, steps, doubtful = [] }: DrillResult): void => {
+    const told = steps.map((s) => `  ${s}`).join('\n');
+    if (fault !== undefined) faults.push(`seed ${seed}: ${fault}\n${told}`);
+    if (isLong)
+      console.log(
+        `${seed}: ${fault ?? 'ok'}${fault === undefined ? doubtful.map((d) => `; in a hurry: ${d.split('\n')[0]}`).join('') : ''}`,
+      );
+    if (process.env['TSETCD_DRILL_TRACE'] !== undefined) console.log([told, ...doubtful].join('\n'));
+  };
+  await drills({ count, first, stop: ({ fault }) => fault !== undefined && process.env['TSETCD_DRILL_STOP'] !== undefined, onResult });
+  expect(faults.join('\n\n')).toBe('');
+});
+
+it('each known fault can be put back', () => {
+  const changes = faults.flatMap((f) => f.changes ?? []);
+  const stale = changes.filter(([file, was]) => readFileSync(join(top, file), 'utf8').split(was).length !== 2);
+  expect(stale).toEqual([]);
+});

@@ -1,0 +1,40 @@
+/** The certificates of a drill's cluster, made without openssl: a process for each would take longer than the drill. */
+import { type Issued, issueCertificate, makeAuthority, type Purpose } from '../../../../src/commands/cert/certificates.ts';
+
+const dayMs = 24 * 60 * 60 * 1000;
+
+export interface Certificates {
+  readonly caFile: string;
+  readonly member: Issued;
+  /** What members show each other. */
+  readonly peer: Issued;
+  readonly client: Issued;
+}
+
+/** @param peersEndSoon  those for other members end tomorrow, and all others in a year */
+export async function makeCertificates(dir: string, peersEndSoon: boolean): Promise<Certificates> {
+  const nowMs = Date.now();
+  const longAgoMs = nowMs - 300 * dayMs;
+  const authority = await makeAuthority(dir, { name: 'drill', days: 3650, nowMs: longAgoMs, force: false });
+  const issue = (name: string, purpose: Purpose, more = {}): Promise<Issued> => {
+    const hosts = purpose === 'client' ? [] : ['127.0.0.1'];
+    return issueCertificate(dir, { name, purpose, commonName: name, hosts, days: 365, nowMs, force: false, ...more });
+  };
+  return {
+    caFile: authority.certFile,
+    member: await issue('member', 'member'),
+    peer: await issue('peer', 'member', peersEndSoon ? { days: 301, nowMs: longAgoMs } : {}),
+    client: await issue('client', 'client'),
+  };
+}
+
+/** Flags of a member that wants certificates from clients and from members. */
+export const tlsFlags = ({ caFile, member, peer }: Certificates): readonly string[] => [
+  ...[`--cert-file=${member.certFile}`, `--key-file=${member.keyFile}`, `--trusted-ca-file=${caFile}`, '--client-cert-auth'],
+  ...[
+    `--peer-cert-file=${peer.certFile}`,
+    `--peer-key-file=${peer.keyFile}`,
+    `--peer-trusted-ca-file=${caFile}`,
+    '--peer-client-cert-auth',
+  ],
+];

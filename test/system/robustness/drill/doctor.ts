@@ -1,0 +1,105 @@
+/** Operators ask `doctor`, with any of the ways to log in, and paste what it advises. */
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Maintenance } from '../../../../src/api/gen/methods.ts';
+import { type Deed, type Scene, shuffled, type } from './typing.ts';
+
+interface Finding {
+  readonly id: string;
+  readonly severity: string;
+  readonly what: string;
+  readonly remedy: string;
+}
+
+interface Report {
+  /** How many it could ask about the cluster. */
+  readonly members: number;
+  readonly spare: number;
+  readonly findings: readonly Finding[];
+  readonly unseen: readonly string[];
+}
+
+export const doctor: Deed = async (scene) => {
+  const { stage, dice } = scene;
+  await stage.noticed();
+  const at = shuffled(dice, stage.up);
+  const isCorrupt = dice(5) === 0 && stage.health.spare >= 0 && (await corruptAlarm(scene, AlarmAction.ACTIVATE));
+  // The member that troubles the operator is often the only one that is asked.
+  const lone = at
+    .filter((s) => s.cut)
+    .concat(at)
+    .slice(0, 1);
+  const asked = dice(2) === 0 ? lone : at;
+  const through = dice(3) === 0 ? await stage.balancer(asked) : undefined;
+  const options = { at: asked, through, passwordFile: dice(2) === 0 };
+  const { code, stdout, stderr } = await type(scene, ['doctor', '-w', 'json'], options);
+  let report: Report;
+  try {
+    report = JSON.parse(stdout) as Report;
+  } catch {
+    return { fault: `doctor gives no report: ${stdout}${stderr}` };
+  }
+  if (report.findings.some((f) => /login is refused/.test(f.what))) return { fault: 'doctor cannot log in, and other commands can' };
+  const isTold = report.findings.some((f) => f.id === 'certificate-ends');
+  // Without an answer, or a way to any peer port, nobody can see them; the report says so.
+  const isHidden = report.members === 0 || report.unseen.some((what) => /shows other members: the handshake failed/.test(what));
+  if (stage.options.tls === 'peers end soon' && !isTold && !isHidden)
+    return { fault: 'doctor does not tell that the certificates which members show each other end tomorrow' };
+  const badAdvice = await pasted(scene, report.findings);
+  if (badAdvice !== undefined) return { fault: badAdvice };
+  if (!isCorrupt) return { fault: untrue(scene, code, report) };
+  await corruptAlarm(scene, AlarmAction.DEACTIVATE);
+  // A member that is cut off from the others can let nobody in who would ask for alarms.
+  if (report.unseen.some((what) => what.startsWith('alarms: '))) return {};
+  const said = report.findings.find((f) => f.id === 'corrupt');
+  if (said === undefined) return { fault: 'doctor does not tell of data that differ' };
+  return {
+    fault: /member (remove )?0\b/.test(`${said.what} ${said.remedy}`)
+      ? `doctor blames a member 0, which nobody is: ${said.what}`
+      : undefined,
+  };
+};
+
+/** Members raise it for member 0 when they cannot tell whose data is wrong. */
+async function corruptAlarm({ stage, note }: Scene, action: AlarmAction): Promise<boolean> {
+  const client = stage.client([...stage.health.fit]);
+  try {
+    await client.call(Maintenance.alarm, { action, alarm: AlarmType.CORRUPT, memberID: 0n });
+    note(`the alarm for data that differ is ${action === AlarmAction.ACTIVATE ? 'raised' : 'taken back'}`);
+    return true;
+  } finally {
+    client.close();
+  }
+}
+
+/** What was wrong with a verdict. */
+function untrue({ stage }: Scene, code: number | null, report: Report): string | undefined {
+  const { spare, fit, voters } = stage.health;
+  const critical = report.findings.filter((f) => f.severity === 'critical' && f.id !== 'certificate-ends').map((f) => f.what);
+  if (spare < 0) return code === 0 ? 'doctor finds nothing wrong with a cluster that takes no writes' : undefined;
+  if (fit.length < voters) {
+    if (code === 0) return `doctor finds nothing wrong, and ${voters - fit.length} of ${voters} members take no part`;
+    // How many may fail is known only when all members can be asked, or those that can tell of the others.
+    if (report.spare > spare) return `doctor says that ${report.spare} may fail; in truth ${spare} may`;
+  }
+  if (report.findings.some((f) => f.id === 'no-leader' && /cluster (rescue|replace)|member remove/.test(f.remedy)))
+    return 'doctor advises to give up members while the cluster serves';
+  if (critical.some((what) => /too few to write/.test(what)))
+    return `doctor says that a cluster takes no writes that does: ${critical.join('; ')}`;
+  if (fit.length === voters && critical.length > 0) return `doctor finds a healthy cluster in a critical state: ${critical.join('; ')}`;
+  return undefined;
+}
+
+/** Pastes the commands of the remedies into the same shell, those that change members with `--dry-run`. */
+async function pasted(scene: Scene, findings: readonly Finding[]): Promise<string | undefined> {
+  for (const { remedy } of findings)
+    for (const line of remedy.replace(/ {2}#.*/, '').split(/; | && /)) {
+      const [, place, rest] = /^(?:ETCDCTL_ENDPOINTS=(\S+) )?tsetcd (.+)$/.exec(line) ?? [];
+      if (rest === undefined) continue;
+      if (/^member add (?!.*--learner)/.test(rest)) return `doctor advises to add a voter that does not run: ${line}`;
+      const words = [...rest.split(' '), ...(rest.startsWith('member') ? ['--dry-run'] : [])];
+      const at = scene.stage.seats.filter((s) => place?.split(',').includes(s.clientUrl));
+      const { code, stderr } = await type(scene, words, at.length === 0 ? {} : { at });
+      if (code === 128 || /conflicting|user name is empty/.test(stderr)) return `what doctor advises cannot be pasted: ${line}: ${stderr}`;
+    }
+  return undefined;
+}

@@ -1,0 +1,29 @@
+/**
+ * Makes the whole process live faster: timers, monotonic clock, members, clients and commands alike. So a cluster needs a fraction of a second for what takes it
+ * seconds, such as being sure that its members are connected, and every timeout keeps its proportion to the others. With a factor below one everybody has
+ * more time than the clock says.
+ */
+import timers from 'node:timers/promises';
+import { replace } from '../../../support/command-line.ts';
+
+/** Returns the way back. */
+export function liveFaster(factor: number): () => void {
+  const { setTimeout: later } = globalThis;
+  const { setTimeout: pause } = timers;
+  const timeout = AbortSignal.timeout.bind(AbortSignal);
+  const now = performance.now.bind(performance);
+  const start = now();
+  const restore = [
+    replace(globalThis, {
+      setTimeout: Object.assign((fn: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) => later(fn, ms / factor, ...args), {
+        __promisify__: later.__promisify__,
+      }) as typeof setTimeout,
+    }),
+    replace(timers, { setTimeout: (ms = 0, value, options) => pause(ms / factor, value, options) }),
+    replace(AbortSignal, { timeout: (ms) => timeout(Math.ceil(ms / factor)) }),
+    replace(performance, { now: () => start + (now() - start) * factor }),
+  ];
+  return () => {
+    for (const undo of restore) undo();
+  };
+}

@@ -1,0 +1,61 @@
+/** A small load of writes while an operator works. What was acknowledged has to be there in the end. */
+import type { Client } from '../../../../src/client/client.ts';
+import type { Seat, Stage } from './stage.ts';
+
+const pauseMs = 100;
+const waitMs = 10;
+const furtherMs = 20_000;
+
+export class Load {
+  readonly acknowledged = new Set<string>();
+  readonly #stage: Stage;
+  readonly #clients = new Map<Seat, Client>();
+  readonly #done: Promise<void>;
+  #over = false;
+
+  constructor(stage: Stage) {
+    this.#stage = stage;
+    this.#done = this.#write();
+  }
+
+  async #write(): Promise<void> {
+    for (let i = 0; !this.#over; i++) {
+      const key = `w/${i}`;
+      const { leader } = this.#stage;
+      if (leader !== undefined) await this.#put(key, leader);
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    }
+  }
+
+  /** Waits no longer than the member leads: one that is stopped or cut off would hold the write until its timeout. */
+  async #put(key: string, leader: Seat): Promise<void> {
+    let isDone = false;
+    const done = (): void => void (isDone = true);
+    void this.#clientOf(leader)
+      .put(key, 'x')
+      .then(() => this.acknowledged.add(key))
+      // It may be written or not.
+      .then(done, done);
+    while (!isDone && !this.#over && this.#stage.leader === leader) await new Promise((resolve) => setTimeout(resolve, waitMs));
+  }
+
+  /** Waits for `n` more writes, as long as the cluster takes any. */
+  async further(n: number): Promise<void> {
+    const wanted = this.acknowledged.size + n;
+    const end = performance.now() + furtherMs;
+    while (this.acknowledged.size < wanted && this.#stage.health.spare >= 0 && performance.now() < end)
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+  }
+
+  #clientOf(seat: Seat): Client {
+    const client = this.#clients.get(seat) ?? this.#stage.client([seat]);
+    this.#clients.set(seat, client);
+    return client;
+  }
+
+  async stop(): Promise<void> {
+    this.#over = true;
+    await Promise.all([...this.#clients.values()].map((c) => c.close()));
+    await this.#done;
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * One of the processes that drill: it is sent seeds, and answers each with what was found. `drills.mjs` starts it. With arguments it is a command line
+ * of tsetcd, for operators who interrupt one.
+ */
+import { availableParallelism, loadavg } from 'node:os';
+import { runControl } from '../../../../src/commands/control.ts';
+import { drill, hasEtcd, type Result } from './drill.ts';
+import { liveFaster } from './fast-time.ts';
+
+/** How much faster than the clock a drill lives on an idle machine, and on one that has far more to do than it can. */
+const fastest = 5;
+const slowest = 1 / 4;
+
+/** Time for one drill by the clock, ms: several times of what the longest takes on a busy machine. */
+const drillMsMax = 15 * 60_000;
+const later = setTimeout;
+
+/** On a busy machine a command would run out of time. What could still come from that has to show again when there is more of it. */
+function paces(seed: number): number[] {
+  const [load = 0] = loadavg();
+  const fitting = (fastest * availableParallelism()) / Math.max(load, 1);
+  // An etcd lives by the clock.
+  if (hasEtcd(seed)) return [Math.min(1, fitting), slowest];
+  const first = Math.min(fastest, Math.max(1, fitting));
+  return [first, ...(first > 2 ? [2] : []), Math.max(slowest, Math.min(1, fitting))];
+}
+
+/** Each wait of a drill has its own limit. This one is for those that have none by mistake. */
+function unlessStuck(seed: number, steps: readonly string[], result: Promise<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const timer = later(() => {
+      const fault = `the drill has not ended after ${drillMsMax / 60_000} minutes; its last step: ${steps.at(-1)}`;
+      resolve({ seed, steps, fault, isCertain: true, isStuck: true });
+    }, drillMsMax);
+    result.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
+async function drilled(seed: number, only: readonly string[] | undefined): Promise<Result> {
+  const doubtful: string[] = [];
+  let result: Result = { seed, steps: [], fault: undefined };
+  for (const pace of paces(seed)) {
+    const back = liveFaster(pace);
+    const steps: string[] = [];
+    try {
+      result = await unlessStuck(seed, steps, drill(seed, only, steps));
+    } catch (error) {
+      result = { seed, steps, fault: `the drill broke off: ${(error as Error).stack}` };
+    } finally {
+      back();
+    }
+    if (result.fault === undefined || result.isCertain === true) break;
+    doubtful.push([result.fault, ...result.steps].join('\n  '));
+  }
+  return { ...result, doubtful };
+}
+
+function answerSeeds(): void {
+  const only = process.env['TSETCD_DRILL_COMMANDS']?.split(',');
+  process.on('message', ({ seed }: { seed: number }) => {
+    void drilled(seed, only).then((result) => process.send?.(result, () => result.isStuck === true && process.exit()));
+  });
+  process.on('disconnect', () => process.exit());
+  process.send?.({});
+}
+
+const words = process.argv.slice(2);
+if (words.length > 0) void runControl('tsetcd', words);
+else answerSeeds();

@@ -1,0 +1,395 @@
+/** A cluster whose members live in this process, but for a real etcd, and what can happen to it. It knows the truth about its members: the tests hold commands to it. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Auth } from '../../../../src/api/gen/methods.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { Client } from '../../../../src/client/client.ts';
+import { becomeVoter, joinCluster } from '../../../../src/commands/server/join.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { RealRandom } from '../../../../src/host/real-random.ts';
+import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
+import { parseTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { buildConfig } from '../../../../src/server/config/build-config.ts';
+import type { ServerConfig } from '../../../../src/server/config/config.ts';
+import { readOptions } from '../../../../src/server/config/options.ts';
+import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
+import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { tlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
+import { freePorts } from '../../../support/member.ts';
+import { PeerNet } from '../../../support/peer-net.ts';
+import { Balancer } from './balancer.ts';
+import { type Certificates, makeCertificates, tlsFlags } from './certificates.ts';
+import { asMember } from './dials.ts';
+import { EtcdMember, type Running } from './etcd.ts';
+import { LastWords } from './last-words.ts';
+import { LightDisk, lightHasher } from './light.ts';
+import { TooLate, within } from './within.ts';
+
+/** Elections and a new member's first steps are over by then. */
+const settleMs = 10_000;
+/** A member that serves nobody by then has a fault. */
+const startMs = 60_000;
+const stopMs = 60_000;
+export const rootPassword = 'geheim';
+
+const noFiles = (): never => {
+  throw new Error('a member of the drill reads no files');
+};
+
+export type Program = 'tsetcd' | 'etcd';
+
+/** A machine of the cluster: it keeps its name, ports and folder, whatever runs on it. */
+export interface Seat {
+  readonly name: string;
+  readonly dir: string;
+  readonly clientUrl: string;
+  /** Where the others reach it, and where it listens. */
+  readonly peerUrl: string;
+  readonly listenPeerUrl: string;
+  server: Running | undefined;
+  /** What starts there. */
+  program: Program;
+  /** What ended its member, if anything but the drill did. */
+  fatal: Error | undefined;
+  /** Resolves when a member that ended by itself has let go of its ports and files. */
+  ended: Promise<void> | undefined;
+  cut: boolean;
+  /** Ends a member that is still starting. */
+  giveUp: (() => Promise<void>) | undefined;
+  /** The member's id, once it has served. */
+  id: bigint;
+  hasData: boolean;
+}
+
+export interface StageOptions {
+  readonly members: number;
+  /** Clients are told addresses that lead nowhere, such as names that only the members know. */
+  readonly hidden: boolean;
+  readonly users: boolean;
+  /** Members and clients show certificates; those between members may end tomorrow. */
+  readonly tls: 'none' | 'good' | 'peers end soon';
+  /** What the members run, in turn. */
+  readonly programs: readonly Program[];
+}
+
+function stateOf(server: RunningServer | undefined): string {
+  if (server === undefined) return 'it has not read its data';
+  const { member } = server;
+  const others = member.cluster.members().filter((m) => m.id !== member.memberId);
+  const connected = others.filter((m) => member.isConnectedWith(m.id)).length;
+  const leader = member.leader === 0n ? 'no leader' : 'a leader';
+  return `it knows ${leader} in term ${member.raftTerm}, and is connected with ${connected} of ${others.length} members`;
+}
+
+export class Stage {
+  readonly dir = mkdtempSync(join(tmpdir(), 'tsetcd-drill-'));
+  readonly seats: Seat[] = [];
+  readonly options: StageOptions;
+  readonly #net = new PeerNet();
+  /** All that belong to the cluster. */
+  readonly #ports: number[];
+  readonly #balancers: Balancer[] = [];
+  #nowhereUrl = '';
+  #certificates: Certificates | undefined;
+
+  private constructor(options: StageOptions, ports: number[]) {
+    this.options = options;
+    this.#ports = ports;
+  }
+
+  /** @param ports  is told every port of the cluster */
+  static async open(options: StageOptions, ports: number[] = []): Promise<Stage> {
+    const stage = new Stage(options, ports);
+    try {
+      await stage.#begin();
+    } catch (error) {
+      await stage.close();
+      throw error;
+    }
+    return stage;
+  }
+
+  async #begin(): Promise<void> {
+    const { options } = this;
+    const [port = 0] = await freePorts(1);
+    this.#ports.push(port);
+    if (options.tls !== 'none') this.#certificates = await makeCertificates(join(this.dir, 'pki'), options.tls === 'peers end soon');
+    // Nobody listens there, and it is nobody else's.
+    this.#nowhereUrl = this.#url(port);
+    for (let i = 0; i < options.members; i++) await this.seat();
+    const initial = this.seats.map((s) => `${s.name}=${s.peerUrl}`).join(',');
+    await Promise.all(this.seats.map((s) => this.start(s, [`--initial-cluster=${initial}`])));
+    if (options.users) {
+      const client = this.client();
+      await client.call(Auth.userAdd, { name: 'root', password: rootPassword });
+      await client.call(Auth.roleAdd, { name: 'root' });
+      await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+      await client.call(Auth.authEnable, {});
+      await client.close();
+    }
+  }
+
+  get certificates(): Certificates | undefined {
+    return this.#certificates;
+  }
+
+  #url(port: number): string {
+    return `${this.options.tls === 'none' ? 'http' : 'https'}://127.0.0.1:${port}`;
+  }
+
+  /** A further machine, on which nothing runs. */
+  async seat(): Promise<Seat> {
+    const name = `m${this.seats.length + 1}`;
+    const { programs } = this.options;
+    const [client = 0, peer = 0, door = 0] = await freePorts(3);
+    await this.#net.add(name, peer, door);
+    await this.#net.shut(name);
+    this.#ports.push(client, peer, door);
+    const seat: Seat = {
+      name,
+      dir: join(this.dir, name),
+      clientUrl: this.#url(client),
+      peerUrl: this.#url(door),
+      listenPeerUrl: this.#url(peer),
+      server: undefined,
+      program: programs[this.seats.length % programs.length] ?? 'tsetcd',
+      fatal: undefined,
+      ended: undefined,
+      cut: false,
+      giveUp: undefined,
+      id: 0n,
+      hasData: true,
+    };
+    this.seats.push(seat);
+    return seat;
+  }
+
+  /** An address that leads clients to these members in turn. */
+  async balancer(seats: readonly Seat[]): Promise<string> {
+    const [port = 0] = await freePorts(1);
+    const balancer = new Balancer(seats.map((s) => Number(new URL(s.clientUrl).port)));
+    await balancer.listen(port);
+    this.#balancers.push(balancer);
+    this.#ports.push(port);
+    return this.#url(port);
+  }
+
+  #flags(seat: Seat, more: readonly string[]): string[] {
+    return [
+      ...[
+        `--name=${seat.name}`,
+        `--data-dir=${seat.dir}`,
+        `--listen-client-urls=${seat.clientUrl}`,
+        `--listen-peer-urls=${seat.listenPeerUrl}`,
+      ],
+      ...[
+        `--advertise-client-urls=${this.options.hidden ? this.#nowhereUrl : seat.clientUrl}`,
+        `--initial-advertise-peer-urls=${seat.peerUrl}`,
+      ],
+      ...(this.#certificates === undefined ? [] : tlsFlags(this.#certificates)),
+      ...['--bcrypt-cost=4', '--heartbeat-interval=100', '--election-timeout=1000', ...more],
+    ];
+  }
+
+  #config(seat: Seat, more: readonly string[]): ServerConfig {
+    const argv = this.#flags(seat, more);
+    return buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
+  }
+
+  async start(seat: Seat, more: readonly string[] = []): Promise<void> {
+    await (seat.program === 'etcd' ? this.#runEtcd(seat, this.#flags(seat, more)) : this.#run(seat, this.#config(seat, more)));
+  }
+
+  async #runEtcd(seat: Seat, flags: readonly string[]): Promise<void> {
+    await seat.ended;
+    seat.fatal = undefined;
+    await this.#net.reopen(seat.name);
+    const files = this.#certificates;
+    const server = await EtcdMember.start({
+      flags,
+      logFile: `${seat.dir}.log`,
+      url: seat.clientUrl,
+      client: this.client([seat]),
+      tls: files === undefined ? undefined : { caFile: files.caFile, ...files.client },
+      onSpawn: (stop) => void (seat.giveUp = stop),
+      onEnd: (error) => {
+        seat.fatal = error;
+        seat.server = undefined;
+        seat.ended = this.#net.shut(seat.name);
+      },
+    }).catch(async (error: unknown) => {
+      seat.giveUp = undefined;
+      await this.#net.shut(seat.name);
+      throw error;
+    });
+    seat.giveUp = undefined;
+    seat.id = server.id;
+    this.#net.know(seat.name, seat.id);
+    if (seat.fatal === undefined) seat.server = server;
+    seat.hasData = true;
+  }
+
+  async #run(seat: Seat, config: ServerConfig): Promise<RunningServer> {
+    const [clock, random] = [new RealClock(), new RealRandom()];
+    await seat.ended;
+    seat.fatal = undefined;
+    await this.#net.reopen(seat.name);
+    let built: RunningServer | undefined;
+    const log = new LastWords();
+    const parts: ServerOptions = {
+      config,
+      clock,
+      random,
+      disk: new LightDisk(),
+      log,
+      hasher: lightHasher,
+      tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 3_600_000, readFile: noFiles }),
+      runtime: { name: 'drill', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
+      listen: true,
+      onBuilt: (made) => {
+        built = made;
+        seat.giveUp = () => made.stop();
+        seat.id = made.member.memberId;
+        this.#net.know(seat.name, seat.id);
+      },
+      onFatal: (error) => {
+        seat.fatal = error;
+        seat.server = undefined;
+        seat.ended = built?.stop().then(() => this.#net.shut(seat.name));
+      },
+    };
+    const state = (): string => `${seat.name} to start: ${stateOf(built)}; its last warnings: ${log.toString()}`;
+    const start = asMember({ net: this.#net, name: seat.name }, () => startServer(parts));
+    const server = await within(startMs, state, start).catch(async (error: unknown) => {
+      const { giveUp } = seat;
+      seat.giveUp = undefined;
+      if (error instanceof TooLate) await giveUp?.();
+      await this.#net.shut(seat.name);
+      throw error;
+    });
+    seat.giveUp = undefined;
+    if (seat.fatal === undefined) seat.server = server;
+    seat.hasData = true;
+    return server;
+  }
+
+  /** As `tsetcd server --join` does it. */
+  async join(seat: Seat, at: Seat): Promise<RunningServer> {
+    const user = this.options.users ? ['--join-user=root'] : [];
+    const config = this.#config(seat, [`--join=${at.clientUrl}`, ...user]);
+    if (config.join === undefined) throw new Error('--join is not understood');
+    const options = { config: { ...config, join: config.join }, log: silentLog, env: { TSETCD_JOIN_PASSWORD: rootPassword } };
+    seat.program = 'tsetcd';
+    const server = await this.#run(seat, await joinCluster(options));
+    becomeVoter(server, silentLog);
+    return server;
+  }
+
+  async stop(seat: Seat): Promise<void> {
+    const { server, giveUp } = seat;
+    seat.server = undefined;
+    const stopped = async (): Promise<void> => {
+      await (server === undefined ? giveUp?.() : server.stop());
+      await seat.ended;
+    };
+    await within(stopMs, () => `${seat.name} to stop`, stopped());
+    await this.#net.shut(seat.name);
+  }
+
+  /** Its clients still reach it. */
+  cut(seat: Seat): void {
+    seat.cut = true;
+    for (const other of this.seats) {
+      if (other === seat) continue;
+      this.#net.cut(seat.name, other.name);
+      this.#net.cut(other.name, seat.name);
+    }
+  }
+
+  heal(): void {
+    for (const seat of this.seats) seat.cut = false;
+    this.#net.heal();
+  }
+
+  loseData(seat: Seat): void {
+    seat.hasData = false;
+    rmSync(seat.dir, { recursive: true, force: true });
+  }
+
+  client(seats: readonly Seat[] = this.up): Client {
+    const login = this.options.users ? { username: 'root', password: rootPassword } : {};
+    const files = this.#certificates;
+    const tls =
+      files === undefined
+        ? undefined
+        : tlsFromFiles({ caFile: files.caFile, certFile: files.client.certFile, keyFile: files.client.keyFile });
+    return new Client({ endpoints: seats.map((s) => s.clientUrl), requestTimeoutMs: 20_000, connect: connectHttp2, tls, ...login });
+  }
+
+  get up(): Seat[] {
+    return this.seats.filter((s) => s.server !== undefined);
+  }
+
+  /** The leader that most follow. */
+  get leader(): Seat | undefined {
+    return this.up.find((s) => !s.cut && s.server?.member.isLeader === true);
+  }
+
+  /** Whether it belongs to the cluster, as far as the leader knows. */
+  knows(seat: Seat): boolean {
+    return this.leader?.server?.member.cluster.members().some((m) => m.id === seat.id) === true;
+  }
+
+  /** `running`: voters that run and are reached by the others. `fit`: those of them that follow the leader, which few do while it hands over. */
+  get health(): { readonly voters: number; readonly running: readonly Seat[]; readonly fit: readonly Seat[]; readonly spare: number } {
+    const { leader } = this;
+    const members = (leader ?? this.up[0])?.server?.member.cluster.members() ?? [];
+    const voters = members.filter((m) => !m.isLearner);
+    const running = this.up.filter((s) => !s.cut && voters.some((v) => v.id === s.id));
+    const fit = running.filter((s) => leader === undefined || s.server?.member.leader === leader.id);
+    return { voters: voters.length, running, fit, spare: fit.length - (Math.floor(voters.length / 2) + 1) };
+  }
+
+  /** Asks those that do not live in this process. */
+  async look(): Promise<void> {
+    await Promise.all(this.up.map(({ server }) => server?.look?.()));
+  }
+
+  /** Waits until as many as can follow one leader, or `settleMs`. */
+  async settled(spare?: number): Promise<void> {
+    await this.look();
+    const end = performance.now() + settleMs;
+    while (performance.now() < end) {
+      const { health, leader } = this;
+      const members = leader?.server?.member.cluster.members() ?? [];
+      // A member that was removed counts, since it has yet to end.
+      const able = this.up.filter((s) => !s.cut && !members.some((m) => m.id === s.id && m.isLearner));
+      const isDone = spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
+      if (isDone || (spare === undefined && able.length <= health.voters / 2)) return;
+      await new Promise((resolve) => setTimeout(resolve, 50));
+    }
+  }
+
+  /** Waits until the members know who is away, or `settleMs`: nobody can ask them about it before. */
+  async noticed(): Promise<void> {
+    const away = this.seats.filter((s) => s.id !== 0n && (s.cut || s.server === undefined));
+    const others = this.up.filter((s) => !s.cut);
+    const isKnown = (): boolean =>
+      this.up.every((s) => !s.cut || s.server?.member.leader === 0n) &&
+      others.every(({ server }) => {
+        const text = server?.metrics.registry.text() ?? '';
+        return away.every((s) => !new RegExp(`^etcd_network_active_peers{.*Remote="${s.id.toString(16)}"} 1`, 'm').test(text));
+      });
+    for (const end = performance.now() + settleMs; !isKnown() && performance.now() < end;)
+      await new Promise((resolve) => setTimeout(resolve, 200));
+  }
+
+  async close(): Promise<void> {
+    this.heal();
+    for (const balancer of this.#balancers) balancer.close();
+    await Promise.all(this.seats.map((s) => this.stop(s)));
+    await this.#net.close();
+    rmSync(this.dir, { recursive: true, force: true });
+  }
+}

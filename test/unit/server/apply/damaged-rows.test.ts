@@ -1,0 +1,68 @@
+// Requests that meet a damaged row are answered so, change nothing, and do not stand in the way of the next.
+import { expect, it } from 'vitest';
+import { AlarmType, InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { RaftRequest } from '../../../../src/api/proposal.ts';
+import { errors } from '../../../../src/api/status.ts';
+import { Applier, isAuthRequest } from '../../../../src/server/apply/applier.ts';
+import { MiniMember } from './mini-member.ts';
+
+const key = Buffer.from('k');
+const decoded = (r: RaftRequest): InternalRaftRequest => InternalRaftRequest.decode(InternalRaftRequest.encode(r));
+
+it.each<[string, RaftRequest]>([
+  ['a put that gives the former row', { put: { key, prevKv: true } }],
+  ['a put that keeps the value', { put: { key, ignoreValue: true } }],
+  ['a delete that gives the former rows', { deleteRange: { key, prevKv: true } }],
+  ['a range', { range: { key } }],
+  ['a txn that reads', { txn: { success: [{ requestRange: { key } }] } }],
+  ['a txn that writes', { txn: { success: [{ requestRange: { key } }, { requestPut: { key: Buffer.from('x') } }] } }],
+])('%s', (_, request) => {
+  const m = new MiniMember();
+  m.apply({ put: { key, value: key } });
+  const read = m.backend.read.bind(m.backend);
+  m.backend.read = () => {
+    throw Object.assign(new Error('a damaged row'), { code: 'damaged-row' });
+  };
+  expect(m.apply(request).error).toBe(errors.damagedRow);
+  m.backend.read = read;
+  expect(m.kv.currentRev).toBe(2);
+  expect(m.apply({ put: { key: Buffer.from('next') } })).toMatchObject({ error: undefined, rev: 3 });
+  expect(m.apply({ deleteRange: { key } }).error).toBeUndefined();
+});
+
+it('a member whose own rows are damaged serves the others, under the alarm that tells of them', () => {
+  const m = new MiniMember();
+  m.alarms.activate(1n, AlarmType.CORRUPT);
+  const put = decoded({ put: { key } });
+  expect(m.applier.apply(put).error).toBe(errors.corrupt);
+  let serves = true;
+  const applier = new Applier({ ...m, backend: m.backend, servesDamaged: () => serves });
+  expect(applier.apply(put).error).toBeUndefined();
+  serves = false;
+  expect(applier.apply(put).error).toBe(errors.corrupt);
+});
+
+it('a full store takes what frees room and what needs none', () => {
+  const m = new MiniMember();
+  m.apply({ leaseGrant: { ID: 5n, TTL: 60 } });
+  m.apply({ put: { key } });
+  m.alarms.activate(1n, AlarmType.NOSPACE);
+  const putting = { success: [{ requestDeleteRange: { key } }], failure: [{ requestPut: { key } }] };
+  for (const refused of [{ put: { key } }, { leaseGrant: { ID: 6n, TTL: 60 } }, { txn: putting }])
+    expect(m.apply(refused).error).toBe(errors.noSpace);
+  for (const taken of [
+    { range: { key } },
+    { txn: { success: putting.success } },
+    { deleteRange: { key } },
+    { compaction: { revision: 2 } },
+    { leaseRevoke: { ID: 5n } },
+  ])
+    expect(m.apply(taken).error).toBeUndefined();
+});
+
+it('the auth store applies what is about users, roles and logins, and nothing else', () => {
+  const names = Object.keys(InternalRaftRequest.create()).filter((name) => name !== 'ID' && name !== 'header');
+  const taken = names.filter((name) => isAuthRequest(decoded({ [name]: {} })));
+  expect(taken).toEqual(names.filter((name) => name.startsWith('auth')));
+  expect(taken).toHaveLength(17);
+});

@@ -1,0 +1,167 @@
+// Requests that touch many keys pause: nobody sees them half done, and they end as if they had run in one go.
+import { describe, expect, it } from 'vitest';
+import { InternalRaftRequest, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { emptyBytes, latin1 } from '../../../../src/base/bytes.ts';
+import type { ApplyResult, RaftRequest } from '../../../../src/api/proposal.ts';
+import type { Pace } from '../../../../src/server/txn/steps.ts';
+import { ModelBackend } from '../mvcc/model-backend.ts';
+import { MiniMember } from './mini-member.ts';
+
+const keys = 500;
+const name = (i: number): string => `k${String(i).padStart(4, '0')}`;
+const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
+const all = { key: bytes('k'), rangeEnd: bytes('l') };
+const always: Pace = { isOver: () => true };
+
+/** 500 keys of the lease 5, and one key before and behind them. */
+function filled(): MiniMember {
+  const m = new MiniMember({ backend: new ModelBackend({ journal: true }) });
+  m.apply({ leaseGrant: { ID: 5n, TTL: 600 } });
+  m.apply({ put: { key: bytes('a'), value: bytes('first') } });
+  for (let i = 0; i < keys; i++) m.apply({ put: { key: bytes(name(i)), value: bytes(`v${i}`), lease: 5n } });
+  m.apply({ put: { key: bytes('z'), value: bytes('last') } });
+  m.backend.commit(() => {});
+  return m;
+}
+
+function content(m: MiniMember): { count: number; keys: string } {
+  const query = { key: bytes('a'), end: emptyBytes, rev: 0, limit: 0 };
+  const rows = m.kv.range({ ...query, countOnly: false });
+  expect(m.kv.range({ ...query, countOnly: true }).count).toBe(rows.count);
+  expect(m.kv.range({ ...query, limit: 3, countOnly: false }).count).toBe(rows.count);
+  return { count: rows.count, keys: rows.kvs.map((kv) => latin1(kv)).join() };
+}
+
+/** Applies as the ready loop does, and looks around at each pause. */
+function applyPausing(m: MiniMember, request: RaftRequest, atPause: () => void): { result: ApplyResult; pauses: number } {
+  let pauses = 0;
+  let result = m.applier.begin(InternalRaftRequest.decode(InternalRaftRequest.encode({ ...request, header: { ID: 1n } })), always);
+  while (result === undefined) {
+    m.backend.openEntry();
+    pauses++;
+    atPause();
+    result = m.applier.goOn();
+  }
+  m.backend.setConsistentIndex(++m.index, 2);
+  return { result, pauses };
+}
+
+const requests: [string, RaftRequest][] = [
+  ['a delete of a range', { deleteRange: all }],
+  ['a delete that gives the former rows', { deleteRange: { ...all, prevKv: true } }],
+  ['a delete without an upper bound', { deleteRange: { key: bytes('k'), rangeEnd: Buffer.of(0) } }],
+  ['the revoke of a lease', { leaseRevoke: { ID: 5n } }],
+  [
+    'a txn',
+    {
+      txn: {
+        compare: [{ key: all.key, rangeEnd: all.rangeEnd, target: 4, result: 0, lease: 5n }],
+        success: [
+          { requestPut: { key: bytes('m'), value: bytes('new') } },
+          { requestRange: all },
+          { requestRange: { ...all, limit: 200 } },
+          { requestRange: { ...all, countOnly: true } },
+          { requestTxn: { compare: [], success: [{ requestDeleteRange: { ...all, prevKv: true } }], failure: [] } },
+          { requestRange: { key: bytes('a'), rangeEnd: Buffer.of(0), sortOrder: 2 } },
+        ],
+      },
+    },
+  ],
+];
+
+describe.each(requests)('%s', (_, request) => {
+  it('pauses, is invisible until it is done, and ends as without pauses', () => {
+    const whole = filled();
+    const expected = whole.apply(request);
+    expect(expected.error).toBeUndefined();
+
+    const m = filled();
+    const before = content(m);
+    const rev = m.kv.currentRev;
+    const { result, pauses } = applyPausing(m, request, () => {
+      expect(m.kv.currentRev).toBe(rev);
+      expect(content(m)).toEqual(before);
+    });
+    expect(pauses).toBeGreaterThan(5);
+    expect(Buffer.concat(result.body).equals(Buffer.concat(expected.body))).toBe(true);
+    expect(result.rev).toBe(expected.rev);
+    expect(m.kv.currentRev).toBe(rev + 1);
+    expect(content(m)).toEqual(content(whole));
+    expect(content(m).count).toBeLessThan(keys);
+  });
+
+  it('leaves nothing behind when the power fails in the middle, whatever was committed meanwhile', () => {
+    const m = filled();
+    const before = content(m);
+    let seen = 0;
+    applyPausing(m, request, () => {
+      m.backend.commit(() => {});
+      if (++seen % 4 !== 0) return;
+      const after = new MiniMember({ backend: m.backend.crash() });
+      expect(content(after)).toEqual(before);
+      expect(after.index).toBe(m.index);
+    });
+    expect(seen).toBeGreaterThan(5);
+  });
+});
+
+describe('watchers of a long delete', () => {
+  /** Watches all keys; the number of events of each delivery. */
+  const watch = (m: MiniMember, into: number[], prevKv = false): (() => void) => {
+    const stream = m.kv.watchers.open((d) => {
+      into.push(d.events.length);
+      for (const e of d.events) {
+        expect([e.type, e.modRev]).toEqual(['delete', m.kv.currentRev]);
+        expect(e.prevKv !== undefined).toBe(prevKv);
+      }
+      return true;
+    });
+    stream.watch({ key: bytes('k'), end: bytes('l'), startRev: 0, filterPut: false, filterDelete: false, prevKv }, 0);
+    return () => stream.close();
+  };
+
+  it('get all of it as one revision when it is done, those who come in its middle too', () => {
+    const m = filled();
+    const first: number[] = [];
+    const second: number[] = [];
+    const late: number[] = [];
+    const gone: number[] = [];
+    watch(m, first);
+    watch(m, second, true);
+    const close = watch(m, gone);
+    let pauses = 0;
+    applyPausing(m, { deleteRange: all }, () => {
+      expect([first, second]).toEqual([[], []]);
+      if (++pauses === 2) watch(m, late, true);
+      if (pauses === 4) close();
+    });
+    m.clock.settle(() => late.length > 0);
+    expect([first, second, late, gone]).toEqual([[keys], [keys], [keys], []]);
+  });
+
+  it('miss nothing when the first of them comes in its middle', () => {
+    const m = filled();
+    const late: number[] = [];
+    applyPausing(m, { leaseRevoke: { ID: 5n } }, () => {
+      if (m.kv.watchers.watcherCount === 0) watch(m, late);
+    });
+    m.clock.settle(() => late.length > 0);
+    expect(late).toEqual([keys]);
+  });
+});
+
+it('a txn that reads goes on beside one that pauses', () => {
+  const m = filled();
+  const read = { success: [{ requestRange: { key: bytes('a') } }] };
+  const answer = (): string =>
+    latin1(
+      TxnResponse.decode(Buffer.concat(m.applier.readTxn(TxnRequest.decode(TxnRequest.encode(read))).body)).responses[0]?.responseRange
+        ?.kvs[0]?.value ?? emptyBytes,
+    );
+  const { result } = applyPausing(m, { txn: { success: [{ requestRange: all }, { requestDeleteRange: all }] } }, () => {
+    expect(answer()).toBe('first');
+  });
+  const [range, deleted] = TxnResponse.decode(Buffer.concat(result.body)).responses;
+  expect(range?.responseRange?.kvs).toHaveLength(keys);
+  expect(deleted?.responseDeleteRange?.deleted).toBe(keys);
+});

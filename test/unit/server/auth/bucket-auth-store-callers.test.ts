@@ -1,0 +1,213 @@
+// Who a call is from, what becomes of tokens when users change, and which passwords are hashed at which cost.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { AuthRoleGetResponse, InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { RaftRequest } from '../../../../src/api/proposal.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { BucketAuthStore, type BucketAuthStoreOptions } from '../../../../src/server/auth/bucket-auth-store.ts';
+import type { TokenProvider } from '../../../../src/server/auth/tokens.ts';
+import { plainHasher } from '../apply/mini-member.ts';
+import { ModelBackend } from '../mvcc/model-backend.ts';
+
+let told: string[];
+let costs: number[];
+let closed: number;
+beforeEach(() => {
+  [told, costs, closed] = [[], [], 0];
+});
+
+const tokens: TokenProvider = {
+  prefix: () => 'letters',
+  assign: ({ username, revision, index, prefix }) => ({ error: undefined, token: () => `${username} ${revision} ${index} ${prefix}` }),
+  info: (token, revision) => (token.startsWith('of-') ? { username: token.slice(3), revision } : undefined),
+  indexOf: (token) => token.length,
+  invalidateUser: (name) => void told.push(`without ${name}`),
+  enable: () => void told.push('on'),
+  disable: () => void told.push('off'),
+};
+
+function makeStore(options: Partial<BucketAuthStoreOptions> = {}): BucketAuthStore {
+  const hasher = {
+    ...plainHasher,
+    hash: (...[password, cost, done]: Parameters<typeof plainHasher.hash>) => {
+      costs.push(cost);
+      plainHasher.hash(password, cost, done);
+    },
+    close: () => closed++,
+  };
+  return new BucketAuthStore({
+    backend: new ModelBackend(),
+    tokens,
+    hasher,
+    bcryptCost: 10,
+    certificateUsers: true,
+    log: silentLog,
+    ...options,
+  });
+}
+
+function apply(store: BucketAuthStore, request: RaftRequest) {
+  let prepared: RaftRequest | undefined;
+  let refused: Status | undefined;
+  store.prepare(request, (error, ready) => ([refused, prepared] = [error, ready]));
+  return prepared === undefined
+    ? { error: refused, body: [] }
+    : store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(prepared)));
+}
+
+function enabled(options: Partial<BucketAuthStoreOptions> = {}): BucketAuthStore {
+  const store = makeStore(options);
+  for (const step of [
+    { authUserAdd: { name: 'root', password: 'r' } },
+    { authUserGrantRole: { user: 'root', role: 'root' } },
+    { authUserAdd: { name: 'ann', password: 'a' } },
+    { authEnable: {} },
+  ])
+    expect(apply(store, step).error).toBeUndefined();
+  expect(told.at(-1)).toBe('on');
+  told.length = 0;
+  return store;
+}
+
+const from = (commonName: string | undefined, viaGateway = false) => ({ address: '', commonName, viaGateway });
+const metadata = (name: string, ...values: (string | Uint8Array)[]) => new Map([[name, values]]);
+const none = new Map<string, string[]>();
+
+describe('a call is from', () => {
+  it.each([
+    ['its token', metadata('token', 'of-ann')],
+    ['the token that the gateway passes on', metadata('authorization', 'of-ann')],
+    ['… as a bearer', metadata('authorization', 'Bearer of-ann')],
+    ['… however that is written', metadata('authorization', 'bearer  of-ann')],
+  ])('whom %s names', (_, of) => {
+    const store = enabled();
+    expect(store.authInfo(of, from('other'))).toEqual({ error: undefined, info: { username: 'ann', revision: store.revision } });
+    expect(store.tokenIndex(of)).toBe(6);
+  });
+
+  it.each([
+    ['unknown', metadata('token', 'odd')],
+    ['empty', metadata('token', '')],
+    ['one of several', metadata('token', 'of-ann', 'of-root')],
+    ['no text', metadata('token', utf8('of-ann'))],
+  ])('nobody when its token is %s, whatever its certificate', (_, of) => {
+    expect(enabled().authInfo(of, from('ann'))).toEqual({ error: errors.invalidAuthToken, info: undefined });
+  });
+
+  it('the user for whom a service of the member makes it, although the token has expired', () => {
+    const store = enabled();
+    const peer = { ...from('other'), user: 'ann' };
+    expect(store.authInfo(metadata('token', 'odd'), peer)).toEqual({
+      error: undefined,
+      info: { username: 'ann', revision: store.revision },
+    });
+  });
+
+  it('the name in its certificate where that counts, and never in that of the gateway', () => {
+    const store = enabled();
+    const ann = { username: 'ann', revision: store.revision };
+    expect(store.authInfo(none, from('ann')).info).toEqual(ann);
+    expect(store.authInfo(metadata('token'), from('ann')).info).toEqual(ann);
+    expect(store.authInfo(none, from('ann', true)).info).toBeUndefined();
+    expect(store.authInfo(none, from(undefined)).info).toBeUndefined();
+    expect(enabled({ certificateUsers: false }).authInfo(none, from('ann')).info).toBeUndefined();
+    expect(store.tokenIndex(none)).toBe(0);
+  });
+
+  it('nobody in particular while auth is off', () => {
+    const store = makeStore();
+    expect(store.authInfo(metadata('token', 'odd'), from('ann'))).toEqual({ error: undefined, info: undefined });
+    expect([store.tokenIndex(metadata('token', 'odd')), store.rootInfo(), store.checkUser(undefined), store.checkAdmin(undefined)]).toEqual(
+      [0, undefined, undefined, undefined],
+    );
+    expect(store.checkLease(undefined, 5n, true)).toBeUndefined();
+    expect(enabled().checkUser(undefined)).toBe(errors.userEmpty);
+    expect(enabled().checkUser({ username: 'ann', revision: 1 })).toBeUndefined();
+  });
+});
+
+describe('tokens', () => {
+  it('go when auth is turned off, with their user, and with its old password', () => {
+    const backend = new ModelBackend();
+    const store = enabled({ backend });
+    apply(store, { authEnable: {} });
+    apply(store, { authUserChangePassword: { name: 'ann', password: 'new' } });
+    apply(store, { authUserDelete: { name: 'ann' } });
+    apply(store, { authRoleAdd: { name: 'r' } });
+    expect(told).toEqual(['without ann', 'without ann']);
+    const before = store.revision;
+    apply(store, { authDisable: {} });
+    apply(store, { authDisable: {} });
+    expect([told.slice(2), store.enabled, store.revision]).toEqual([['off'], false, before + 1]);
+    expect(makeStore({ backend }).enabled).toBe(false);
+    told.pop();
+    store.close();
+    expect([told.slice(3), closed]).toEqual([['off'], 1]);
+  });
+
+  it('are taken, or not, as the stored state says', () => {
+    const backend = new ModelBackend();
+    makeStore({ backend });
+    expect(told).toEqual(['off']);
+    enabled({ backend });
+    makeStore({ backend });
+    expect(told).toEqual(['on']);
+  });
+
+  it('are made for who logs in, with the index before the entry', () => {
+    const backend = new ModelBackend();
+    backend.consistentIndex = 41;
+    const store = enabled({ backend });
+    const login = (name: string, password: string) => apply(store, { authenticate: { name, password } });
+    const answer = login('ann', 'a');
+    expect(Buffer.concat(answer.body).toString()).toContain(`ann ${store.revision} 41 letters`);
+    expect(login('ann', 'b').error).toBe(errors.authFailed);
+    apply(store, { authUserAdd: { name: 'cert', options: { noPassword: true }, password: 'ignored' } });
+    expect(login('cert', 'ignored').error).toBe(errors.noPasswordUser);
+    apply(store, { authUserChangePassword: { name: 'cert', password: 'late' } });
+    expect(login('cert', 'late').error).toBe(errors.noPasswordUser);
+    apply(store, { authUserChangePassword: { name: 'ann', password: '' } });
+    expect(login('ann', '').error).toBe(errors.authFailed);
+    // An entry that came past the check.
+    expect(store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode({ authenticate: { name: 'cert' } }))).error).toBe(
+      errors.authFailed,
+    );
+    apply(store, { authDisable: {} });
+    expect(login('ann', 'a').error).toBe(errors.authNotEnabled);
+  });
+});
+
+it.each([
+  [3, 10],
+  [4, 4],
+  [12, 12],
+  [31, 31],
+  [32, 10],
+])('a bcrypt cost of %d is %d', (bcryptCost, used) => {
+  apply(makeStore({ bcryptCost }), { authUserAdd: { name: 'x', password: 'secret pass' } });
+  expect(costs).toEqual([used]);
+});
+
+it('root and its role are there as long as auth is on', () => {
+  const store = enabled();
+  apply(store, { authRoleAdd: { name: 'root' } });
+  const removals: RaftRequest[] = [
+    { authRoleDelete: { role: 'root' } },
+    { authUserRevokeRole: { name: 'root', role: 'root' } },
+    { authUserDelete: { name: 'root' } },
+  ];
+  for (const r of removals) expect(apply(store, r).error).toBe(errors.invalidAuthMgmt);
+  // Another user may lose that role.
+  apply(store, { authUserGrantRole: { user: 'ann', role: 'root' } });
+  expect(apply(store, { authUserRevokeRole: { name: 'ann', role: 'root' } }).error).toBeUndefined();
+  apply(store, { authDisable: {} });
+  for (const r of removals.toSpliced(1, 1)) expect(apply(store, r).error).toBeUndefined();
+});
+
+it('the role root may do everything, whatever was granted to it', () => {
+  const store = makeStore();
+  apply(store, { authRoleAdd: { name: 'root' } });
+  const [perm] = AuthRoleGetResponse.decode(Buffer.concat(apply(store, { authRoleGet: { role: 'root' } }).body)).perm;
+  expect([perm?.permType, perm?.key.length, [...perm!.rangeEnd]]).toEqual([2, 0, [0]]);
+});

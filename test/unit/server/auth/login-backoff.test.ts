@@ -1,0 +1,233 @@
+// How long wrong passwords hold up the next attempt, and whom they do not.
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { LoginBackoff, waitingMax } from '../../../../src/server/auth/login-backoff.ts';
+import { pauseMsMax } from '../../../../src/server/auth/login-failures.ts';
+import { TestClock } from '../../../conformance/wire/raw.ts';
+
+it('ten wrong ones are free; then each pause is twice as long, up to a limit, and a quiet minute ends them', () => {
+  const clock = new TestClock();
+  const line = new LoginBackoff(clock, new SeededRandom(1));
+  /** Milliseconds until a wrong password is looked at. */
+  const wrong = (from = '10.0.0.1:5', user = 'alice'): number => {
+    const began = clock.mono();
+    let went = -1;
+    const attempt = { from, user, password: 'no' };
+    expect(line.enter({ ...attempt, gone: () => false, go: () => (went = clock.mono()), refuse: () => {} })).toBe(true);
+    while (went < 0) clock.advance(1);
+    line.left(attempt, 'wrong');
+    return went - began;
+  };
+  // The first pause is taken before the eleventh attempt is known to be wrong; it holds up the next.
+  expect(Array.from({ length: 11 }, () => wrong())).toEqual(Array.from({ length: 11 }, () => 0));
+  expect(Array.from({ length: 6 }, () => wrong())).toEqual([25, 50, 100, 200, pauseMsMax, pauseMsMax]);
+  // Another port of the same address is the same; another address or user is not held up.
+  expect(wrong('10.0.0.1:6')).toBe(pauseMsMax);
+  expect(wrong('10.0.0.2:5')).toBe(0);
+  expect(wrong('10.0.0.1:7', 'bob')).toBe(0);
+  clock.advance(60_000);
+  expect([wrong(), wrong()]).toEqual([0, 0]);
+});
+
+it('what has the fewest failures goes first, and equal passwords go together', () => {
+  const clock = new TestClock();
+  const line = new LoginBackoff(clock, new SeededRandom(1));
+  const went: string[] = [];
+  const enter = (from: string, user: string, password: string): void =>
+    void line.enter({ from, user, password, gone: () => false, go: () => went.push(`${user} ${password}`), refuse: () => {} });
+  for (let i = 0; i < 12; i++) line.left({ from: '10.0.0.1:1', user: 'a', password: '' }, 'wrong');
+  // The hasher has its hands full.
+  for (let i = 0; i < 4; i++) enter('10.0.0.9:1', 'busy', String(i));
+  enter('10.0.0.1:2', 'a', 'x');
+  enter('10.0.0.2:1', 'b', 'y');
+  enter('10.0.0.3:1', 'b', 'y');
+  expect(went.splice(0)).toHaveLength(4);
+  line.left({ from: '10.0.0.9:1', user: 'busy', password: '0' }, 'unknown');
+  expect(went.splice(0)).toEqual(['b y', 'b y']);
+  line.left({ from: '10.0.0.9:1', user: 'busy', password: '1' }, 'right');
+  expect(went).toEqual(['a x']);
+});
+
+/** A line whose attempts tell when they went. */
+function makeLine() {
+  const clock = new TestClock();
+  const line = new LoginBackoff(clock, new SeededRandom(1));
+  const went: string[] = [];
+  const refusals: string[] = [];
+  const enter = (from: string, user = 'u', password = 'p', gone = () => false): boolean => {
+    const text = `${from} ${user} ${password}`;
+    return line.enter({ from, user, password, gone, go: () => went.push(text), refuse: () => refusals.push(text) });
+  };
+  const left = (from: string, outcome: 'right' | 'wrong' | 'unknown', user = 'u', password = 'p'): void =>
+    line.left({ from, user, password }, outcome);
+  const fail = (from: string, times: number, user = 'u'): void => {
+    for (let i = 0; i < times; i++) left(from, 'wrong', user);
+  };
+  /** Four passwords at the hasher: all others wait. */
+  const busy = (): void => {
+    for (let i = 0; i < 4; i++) enter('9.9.9.9:9', 'busy', String(i));
+    went.length = 0;
+  };
+  return { clock, line, went, refusals, enter, left, fail, busy };
+}
+
+it('four passwords are looked at at a time, and each that is done makes room for one', () => {
+  const { line, went, enter, left } = makeLine();
+  for (const user of ['a', 'b', 'c', 'd', 'e', 'f']) enter('1.1.1.1:1', user);
+  expect([went.length, line.waiting]).toEqual([4, 2]);
+  left('1.1.1.1:1', 'right', 'a');
+  expect([went.at(-1), line.waiting]).toEqual(['1.1.1.1:1 e p', 1]);
+  left('1.1.1.1:1', 'unknown', 'b');
+  expect([went.at(-1), line.waiting, line.remembered]).toEqual(['1.1.1.1:1 f p', 0, 0]);
+});
+
+it('equal passwords of one user hold one place until the last of them is done', () => {
+  const { went, enter, left, busy } = makeLine();
+  busy();
+  for (const from of ['1.1.1.1:1', '1.1.1.1:2']) enter(from);
+  enter('1.1.1.1:3', 'other');
+  left('9.9.9.9:9', 'right', 'busy', '0');
+  expect(went.splice(0)).toEqual(['1.1.1.1:1 u p', '1.1.1.1:2 u p']);
+  left('1.1.1.1:1', 'right');
+  expect(went).toEqual([]);
+  left('1.1.1.1:2', 'right');
+  expect(went).toEqual(['1.1.1.1:3 other p']);
+});
+
+it('a user and password are not taken for others that read the same', () => {
+  const { went, enter, busy, left } = makeLine();
+  busy();
+  enter('1.1.1.1:1', 'ab', 'c');
+  enter('1.1.1.1:1', 'a', 'bc');
+  left('9.9.9.9:9', 'right', 'busy', '0');
+  expect(went).toHaveLength(1);
+});
+
+it('nobody is held up for more than a second, however much others guess beside', () => {
+  const { clock, line, went, enter, fail, busy, left } = makeLine();
+  fail('1.1.1.1:1', 30);
+  busy();
+  const entered = clock.mono();
+  enter('1.1.1.1:2');
+  left('9.9.9.9:9', 'right', 'busy', '0');
+  // Each wrong one beside it begins a new pause.
+  while (went.length === 0) {
+    clock.advance(50);
+    fail('1.1.1.1:1', 1);
+  }
+  expect(clock.mono() - entered).toBeLessThanOrEqual(1050);
+  expect([line.waiting, clock.timers.size]).toEqual([0, 0]);
+});
+
+it('a right password clears its connection, not the user at that address', () => {
+  const { line, left, fail } = makeLine();
+  fail('1.1.1.1:1', 1);
+  expect(line.remembered).toBe(3);
+  left('1.1.1.1:1', 'right');
+  expect(line.remembered).toBe(2);
+  left('1.1.1.1:1', 'unknown');
+  expect(line.remembered).toBe(2);
+});
+
+it('the password of the most callers takes turns with the one that waited longest', () => {
+  const { clock, enter, fail, busy, left, went } = makeLine();
+  fail('1.1.1.1:1', 500);
+  busy();
+  for (let i = 0; i < 5; i++) expect(enter('1.1.1.1:1', 'u', `guess ${i}`)).toBe(true);
+  for (let i = 0; i < 3; i++) expect(enter('1.1.1.1:1', 'u', 'old')).toBe(true);
+  for (let i = 0; i < 2; i++) expect(enter('1.1.1.1:1', 'u', 'right')).toBe(true);
+  for (let i = 0; i < 4; i++) {
+    left('9.9.9.9:9', 'unknown', 'busy', String(i));
+    clock.advance(1000);
+  }
+  const turns = went.map((w) => w.replace('1.1.1.1:1 u ', ''));
+  expect(turns).toEqual(['old', 'old', 'old', 'guess 0', 'right', 'right', 'guess 1']);
+});
+
+it('a password that was right goes before others, without a pause, until another one is right', () => {
+  const { enter, fail, busy, left, went } = makeLine();
+  left('2.2.2.2:2', 'right', 'u', 'right');
+  fail('1.1.1.1:1', 500);
+  busy();
+  for (let i = 0; i < 100; i++) enter('1.1.1.1:1', 'u', `guess ${i}`);
+  enter('1.1.1.1:1', 'u', 'right');
+  left('9.9.9.9:9', 'unknown', 'busy', '0');
+  expect(went).toEqual(['1.1.1.1:1 u right']);
+});
+
+it('a full line makes room at the cost of those who have the most in it', () => {
+  const { line, enter, busy, refusals } = makeLine();
+  busy();
+  for (let i = 0; i < waitingMax; i++) enter('1.1.1.1:1', 'u', String(i));
+  expect([enter('2.2.2.2:2'), enter('1.1.1.1:1', 'other'), enter('1.1.1.1:1', 'u', 'more')]).toEqual([true, true, false]);
+  expect(refusals).toEqual([`1.1.1.1:1 u ${waitingMax - 1}`, `1.1.1.1:1 u ${waitingMax - 2}`]);
+  expect([line.waiting, line.refused]).toEqual([waitingMax, 3]);
+});
+
+it('an address that fills the line by many connections makes room for others', () => {
+  const { line, enter, busy, refusals } = makeLine();
+  busy();
+  for (let i = 0; i < waitingMax; i++) enter(`1.1.1.1:${i}`, 'u', String(i));
+  expect([enter('1.1.1.1:9999'), enter('2.2.2.2:1', 'u', 'a'), enter('2.2.2.2:1', 'u', 'b')]).toEqual([false, true, true]);
+  expect([line.waiting, refusals.length]).toEqual([waitingMax, 2]);
+  expect(refusals.every((r) => r.startsWith('1.1.1.1:'))).toBe(true);
+});
+
+it('a full line turns away, until some of those who wait have gone', () => {
+  const { line, enter, busy } = makeLine();
+  busy();
+  let gone = false;
+  for (let i = 0; i < waitingMax; i++) expect(enter(`1.1.1.1:${i}`, 'u', String(i), () => gone && i < 3)).toBe(true);
+  expect([enter('1.1.1.1:9999'), line.refused]).toEqual([false, 1]);
+  gone = true;
+  expect([enter('1.1.1.1:9999'), line.waiting, line.refused]).toEqual([true, waitingMax - 2, 1]);
+});
+
+it('who has gone is passed over when its turn comes', () => {
+  const { went, enter, busy, left, line } = makeLine();
+  busy();
+  enter('1.1.1.1:1', 'a', 'p', () => true);
+  enter('1.1.1.1:2', 'b');
+  left('9.9.9.9:9', 'right', 'busy', '0');
+  expect([went, line.waiting]).toEqual([['1.1.1.1:2 b p'], 0]);
+});
+
+it('no more failures are remembered than there is room for: the oldest go first', () => {
+  const { line, fail, went, enter, clock } = makeLine();
+  fail('1.1.1.1:1', 12);
+  for (let i = 0; i < 1400; i++) fail(`2.2.${i >> 8}.${i & 255}:1`, 1);
+  expect(line.remembered).toBe(4096);
+  // The first one's pause is forgotten with it.
+  for (let i = 0; i < 2; i++) {
+    enter('1.1.1.1:1');
+    line.left({ from: '1.1.1.1:1', user: 'u', password: 'p' }, 'wrong');
+  }
+  expect([went.length, clock.timers.size]).toEqual([2, 0]);
+});
+
+it('an address that fails for a hundred times is slowed down for all users', () => {
+  const { clock, went, enter, fail } = makeLine();
+  for (let i = 0; i < 100; i++) fail(`1.1.1.1:${i}`, 1, `user ${i}`);
+  enter('1.1.1.1:500', 'new', 'a');
+  enter('1.1.1.1:501', 'newer', 'b');
+  enter('1.1.1.2:1', 'newest', 'c');
+  expect(went).toEqual(['1.1.1.1:500 new a', '1.1.1.2:1 newest c']);
+  clock.advance(25);
+  expect(went.at(-1)).toBe('1.1.1.1:501 newer b');
+});
+
+it('who goes on failing is not among the oldest', () => {
+  const { fail, went, enter, clock } = makeLine();
+  const others = (from: number, to: number): void => {
+    for (let i = from; i < to; i++) fail(`2.2.${i >> 8}.${i & 255}:1`, 1);
+  };
+  fail('1.1.1.1:1', 12);
+  others(0, 700);
+  fail('1.1.1.1:1', 1);
+  others(700, 1700);
+  enter('1.1.1.1:1', 'u', 'a');
+  enter('1.1.1.1:1', 'u', 'b');
+  enter('1.1.1.1:1', 'u', 'c');
+  // One timer wakes all who wait.
+  expect([went.length, clock.timers.size]).toEqual([1, 1]);
+});

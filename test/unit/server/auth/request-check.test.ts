@@ -1,0 +1,102 @@
+// What each request asks of the auth store, and that the first refusal counts.
+import { describe, expect, it } from 'vitest';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import type { RaftRequest } from '../../../../src/api/proposal.ts';
+import { checkRequest, type Judge } from '../../../../src/server/auth/request-check.ts';
+
+const info = { username: 'ann', revision: 3 };
+
+/** What is asked for a request, in order; the question named by `refuse` is denied. */
+function asked(request: RaftRequest, refuse?: string): { questions: string[]; denied: Status | undefined } {
+  const questions: string[] = [];
+  const ask = (question: string): Status | undefined => {
+    questions.push(question);
+    return question === refuse ? errors.permissionDenied : undefined;
+  };
+  const judge: Judge = {
+    checkRange: (who, key, end, write) =>
+      ask(`${who?.username} ${write ? 'writes' : 'reads'} ${latin1(key)}${end.length > 0 ? `-${latin1(end)}` : ''}`),
+    checkAdmin: () => ask('admin'),
+    checkLease: (_who, id, write) => (id === 0n ? undefined : ask(`${write ? 'writes' : 'reads'} lease ${id}`)),
+    hasRole: (user, role) => user === 'ann' && role === 'own',
+  };
+  return { denied: checkRequest(judge, info, request), questions };
+}
+
+const key = utf8('k');
+const range = { key, rangeEnd: utf8('m') };
+
+describe('requests for keys', () => {
+  it.each<[string, RaftRequest, string[]]>([
+    ['a put', { put: { key } }, ['ann writes k']],
+    ['a put with a lease', { put: { key, lease: 5n } }, ['ann writes k', 'writes lease 5']],
+    ['a put that gives the former value', { put: { key, lease: 5n, prevKv: true } }, ['ann writes k', 'writes lease 5', 'ann reads k']],
+    ['a range', { range }, ['ann reads k-m']],
+    ['a delete', { deleteRange: range }, ['ann writes k-m']],
+    ['a delete that gives the former rows', { deleteRange: { ...range, prevKv: true } }, ['ann writes k-m', 'ann reads k-m']],
+    ['the end of a lease', { leaseRevoke: { ID: 7n } }, ['writes lease 7']],
+    [
+      'a txn',
+      {
+        txn: {
+          compare: [range, { key: utf8('c') }],
+          success: [{ requestPut: { key } }, { requestRange: range }],
+          failure: [
+            { requestDeleteRange: range },
+            { requestTxn: { compare: [{ key: utf8('n') }], failure: [{ requestPut: { key: utf8('o') } }] } },
+            {},
+          ],
+        },
+      },
+      ['ann reads k-m', 'ann reads c', 'ann writes k', 'ann reads k-m', 'ann writes k-m', 'ann reads n', 'ann writes o'],
+    ],
+    // Whatever they lack reads as nothing.
+    [
+      'empty ones',
+      { txn: { success: [{ requestPut: {} }, { requestRange: {} }, { requestDeleteRange: {} }] } },
+      ['ann writes ', 'ann reads ', 'ann writes '],
+    ],
+  ])('%s', (_, request, questions) => {
+    expect(asked(request)).toEqual({ questions, denied: undefined });
+    for (const [i, question] of questions.entries()) {
+      const first = questions.indexOf(question);
+      if (first === i) expect(asked(request, question)).toEqual({ questions: questions.slice(0, i + 1), denied: errors.permissionDenied });
+    }
+  });
+});
+
+describe('requests about users and roles', () => {
+  it.each([
+    'authEnable',
+    'authDisable',
+    'authUserAdd',
+    'authUserDelete',
+    'authUserChangePassword',
+    'authUserGrantRole',
+    'authUserRevokeRole',
+    'authUserList',
+    'authRoleAdd',
+    'authRoleDelete',
+    'authRoleGrantPermission',
+    'authRoleRevokePermission',
+    'authRoleList',
+  ] as const)('%s is for administrators', (name) => {
+    expect(asked({ [name]: {} }, 'admin')).toEqual({ questions: ['admin'], denied: errors.permissionDenied });
+    expect(asked({ [name]: {} }).denied).toBeUndefined();
+  });
+
+  it('everybody may look at itself and its own roles', () => {
+    expect(asked({ authUserGet: { name: 'ann' } }, 'admin').denied).toBeUndefined();
+    expect(asked({ authUserGet: { name: 'bob' } }, 'admin').denied).toBe(errors.permissionDenied);
+    expect(asked({ authUserGet: { name: 'bob' } }).denied).toBeUndefined();
+    expect(asked({ authRoleGet: { role: 'own' } }, 'admin').denied).toBeUndefined();
+    expect(asked({ authRoleGet: { role: 'other' } }, 'admin').denied).toBe(errors.permissionDenied);
+    expect(asked({ authRoleGet: { role: 'other' } }).denied).toBeUndefined();
+  });
+
+  it('the rest asks nothing', () => {
+    for (const request of [{ authStatus: {} }, { authenticate: {} }, { compaction: {} }, { leaseGrant: {} }, { alarm: {} }, {}])
+      expect(asked(request, 'admin')).toEqual({ questions: [], denied: undefined });
+  });
+});

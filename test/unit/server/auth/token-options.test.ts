@@ -1,0 +1,93 @@
+// The value of --auth-token: times as Go writes them, and the files that keys come from.
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
+import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
+import { parseTokenOptions, TokenOptionsError } from '../../../../src/server/auth/token-options.ts';
+import { TestClock } from '../../../conformance/wire/raw.ts';
+
+it.each([
+  ['5m', 300_000],
+  ['1h30m', 5_400_000],
+  ['1.5s', 1500],
+  ['.5s', 500],
+  ['2.s', 2000],
+  ['+100ms', 100],
+  ['-2s', -2000],
+  ['3000us', 3],
+  ['3000µs', 3],
+  ['3000μs', 3],
+  ['5000000ns', 5],
+  ['', 300_000],
+])('a ttl of %j is %d ms', (ttl, ms) => {
+  const options = parseTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`);
+  expect(options.kind === 'jwt' && options.ttlMs).toBeCloseTo(ms, 6);
+});
+
+it.each(['5', 's', '5x', '5m ', '1m-5s', '--5s', '.s'])('a ttl of %j is refused', (ttl) => {
+  expect(() => parseTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`)).toThrow(TokenOptionsError);
+});
+
+it('options of simple tokens are looked at as well', () => {
+  expect(parseTokenOptions('simple,a=b')).toEqual({ kind: 'simple' });
+  for (const bad of ['simple,a', 'simple,a=b=c', 'simple,a=b,a=c'])
+    expect(() => parseTokenOptions(bad)).toThrow('auth: invalid auth options');
+});
+
+it('only the files that are named are read', () => {
+  const read: string[] = [];
+  const parts = {
+    clock: new TestClock(),
+    random: new SeededRandom(1),
+    simpleTtlMs: 5000,
+    readFile: (path: string) => {
+      read.push(path);
+      return Buffer.from('secret');
+    },
+  };
+  const jwt = makeTokens(parseTokenOptions('jwt,sign-method=HS256,priv-key=k.pem,ttl=1m'), parts);
+  expect(read).toEqual(['k.pem']);
+  const token = jwt.assign({ username: 'ann', revision: 4, index: 1, prefix: '' }).token();
+  expect(jwt.info(token, 9)).toEqual({ username: 'ann', revision: 4 });
+  parts.clock.advance(61_000);
+  expect(jwt.info(token, 9)).toBeUndefined();
+  expect(makeTokens({ kind: 'simple' }, parts)).toBeInstanceOf(SimpleTokens);
+});
+
+it('simple tokens end a while after their last use, to the millisecond, and are swept away unused', () => {
+  const clock = new TestClock();
+  const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
+  tokens.enable();
+  tokens.enable();
+  expect(clock.timers.size).toBe(1);
+  const [used, idle] = ['a', 'b'].map((prefix) => tokens.assign({ username: prefix, index: 1, prefix }).token());
+  clock.advance(9999);
+  expect(tokens.info(used!, 1)?.username).toBe('a');
+  clock.advance(2);
+  // Swept once a second at most.
+  clock.advance(1000);
+  expect(tokens.size).toBe(1);
+  expect(tokens.info(idle!, 1)).toBeUndefined();
+  tokens.disable();
+  expect([tokens.size, clock.timers.size]).toEqual([0, 0]);
+});
+
+it('a token that was not swept yet is none any more', () => {
+  const clock = new TestClock();
+  const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
+  const token = () => tokens.assign({ username: 'a', index: 1, prefix: 'a' }).token();
+  const one = token();
+  clock.advance(9999);
+  expect(tokens.info(one, 1)).toBeDefined();
+  clock.advance(10_000);
+  expect(tokens.info(one, 1)).toBeUndefined();
+  expect(tokens.size).toBe(0);
+});
+
+it('only tokens of our own form name an index', () => {
+  const tokens = new SimpleTokens({ clock: new TestClock(), random: new SeededRandom(1), ttlMs: 1 });
+  const letters = 'abcdefghijklmnop';
+  expect(
+    [`${letters}.7`, `${letters}q.7`, `${letters}.`, `${letters}.7x`, `${letters}.1234567890123456`].map((t) => tokens.indexOf(t)),
+  ).toEqual([8, 0, 0, 0, 0]);
+});

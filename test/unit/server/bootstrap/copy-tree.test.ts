@@ -1,0 +1,87 @@
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { copyFile, copyTree } from '../../../../src/server/bootstrap/copy-tree.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+
+const megabyte = 1024 * 1024;
+
+/** A disk that tells what was written, synced, opened and closed. */
+function watched(): { disk: FaultyDisk; writes: string[]; open: Set<object>; synced: string[] } {
+  const disk = new FaultyDisk({ defer: (fn) => fn() });
+  const [writes, synced, open] = [[] as string[], [] as string[], new Set<object>()];
+  disk.fault = (op, path) => {
+    if (op === 'write') writes.push(path);
+    if (op === 'sync' || op === 'syncDir') synced.push(path);
+    return undefined;
+  };
+  const openFile = disk.open.bind(disk);
+  disk.open = (path, options) => {
+    const file = openFile(path, options);
+    const mine = { ...file, close: () => (open.delete(mine), file.close()) };
+    open.add(mine);
+    return mine;
+  };
+  return { disk, writes, open, synced };
+}
+
+function put(disk: FaultyDisk, path: string, content: Uint8Array, mode = 0o600): void {
+  const file = disk.open(path, { write: true, create: true, mode });
+  file.write(content, 0);
+  file.close();
+}
+function contentOf(disk: FaultyDisk, path: string): Buffer {
+  const file = disk.open(path, { write: false });
+  const content = Buffer.alloc(file.size());
+  file.read(content, 0);
+  file.close();
+  return content;
+}
+
+it.each([0, 1, megabyte - 1, megabyte, megabyte + 1, 2 * megabyte + 9])('a file of %d bytes is copied and synced', (bytes) => {
+  const { disk, synced, open } = watched();
+  const content = Buffer.from(new SeededRandom(7).bytes(bytes));
+  put(disk, '/a', content);
+  put(disk, '/b', Buffer.alloc(3 * megabyte, 1));
+  copyFile(disk, '/a', '/b');
+  expect(synced).toEqual(['/b']);
+  expect(contentOf(disk, '/b').equals(content)).toBe(true);
+  expect(open.size).toBe(0);
+});
+
+it('what is zero in it takes no room in the copy', () => {
+  const { disk, writes } = watched();
+  const content = Buffer.alloc(5 * megabyte);
+  content[2 * megabyte + 5] = 1;
+  put(disk, '/a', content);
+  writes.length = 0;
+  copyFile(disk, '/a', '/b');
+  expect(writes).toHaveLength(1);
+  expect(contentOf(disk, '/b').equals(content)).toBe(true);
+});
+
+it('a tree is copied with the rights that it has, each directory synced', () => {
+  const { disk, synced } = watched();
+  disk.mkdir('/from', 0o750);
+  disk.mkdir('/from/below', 0o700);
+  put(disk, '/from/file', Buffer.from('1'), 0o640);
+  put(disk, '/from/below/file', Buffer.from('2'));
+  copyTree(disk, '/from', '/to');
+  expect(['', '/below', '/file', '/below/file'].map((p) => ((disk.stat(`/to${p}`)?.mode ?? 0) & 0o777).toString(8))).toEqual([
+    '750',
+    '700',
+    '640',
+    '600',
+  ]);
+  expect([contentOf(disk, '/to/file').toString(), contentOf(disk, '/to/below/file').toString()]).toEqual(['1', '2']);
+  expect(synced).toEqual(['/to/below/file', '/to/below', '/to/file', '/to']);
+  copyTree(disk, '/missing', '/none');
+  expect(disk.stat('/none')).toBeUndefined();
+});
+
+it('no file stays open when one cannot be copied', () => {
+  const { disk, open } = watched();
+  put(disk, '/a', Buffer.from('1'));
+  disk.fault = (op, path) => (op === 'sync' && path === '/b' ? 'EIO' : undefined);
+  expect(() => copyFile(disk, '/a', '/b')).toThrow('EIO');
+  expect(open.size).toBe(0);
+});

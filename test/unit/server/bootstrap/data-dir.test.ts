@@ -1,0 +1,86 @@
+// Whose directory it is, and what must not be in it.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { DataDirBusy, dataPaths, DataRefused, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import { clock } from './harness.ts';
+
+const paths = dataPaths({ dataDir: '/srv/data', walDir: '' });
+let disk: MemoryDisk;
+let warnings: unknown[][];
+let log: Log;
+
+beforeEach(() => {
+  disk = new MemoryDisk(clock);
+  disk.mkdir('/srv', 0o755);
+  warnings = [];
+  log = { ...silentLog, warn: (message, fields) => void warnings.push([message, Object.values(fields ?? {})[0]]) };
+});
+
+it('the log may lie elsewhere', () => {
+  expect(paths).toMatchObject({ snapDir: '/srv/data/member/snap', backendDir: '/srv/data/member/snap/db', walDir: '/srv/data/member/wal' });
+  expect(dataPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');
+});
+
+it('slashes at the end of a path change nothing', () => {
+  expect(dataPaths({ dataDir: '/srv/data/', walDir: '/fast//' })).toEqual({ ...paths, walDir: '/fast' });
+});
+
+describe('a directory', () => {
+  it('is made for its owner alone, each name synced, and held by one', () => {
+    const synced: string[] = [];
+    const syncDir = disk.syncDir.bind(disk);
+    disk.syncDir = (path) => (synced.push(path), syncDir(path));
+    const lock = openDataDir(disk, paths, log);
+    expect(synced).toEqual(['/srv', '/srv/data', '/srv/data/member']);
+    expect(['', '/member', '/member/snap'].map((p) => disk.stat(`/srv/data${p}`)?.mode)).toEqual([0o700, 0o700, 0o700]);
+    expect(() => openDataDir(disk, paths, log)).toThrow(DataDirBusy);
+    lock.release();
+    openDataDir(disk, paths, log).release();
+    expect([synced.length, warnings]).toEqual([3, []]);
+  });
+
+  it('in the top or the working directory is synced there', () => {
+    for (const [dataDir, parent] of [
+      ['/data', '/'],
+      ['data', '.'],
+    ] as const) {
+      const synced: string[] = [];
+      const own = new MemoryDisk(clock);
+      own.syncDir = (path) => synced.push(path);
+      openDataDir(own, dataPaths({ dataDir, walDir: '' }), log);
+      expect(synced[0]).toBe(parent);
+    }
+  });
+
+  it('that others may read, or that holds other files, is remarked on', () => {
+    disk.mkdir('/srv/data', 0o754);
+    disk.mkdir('/srv/data/fixtures', 0o700);
+    disk.open('/srv/data/notes', { write: true, create: true }).close();
+    openDataDir(disk, paths, log);
+    expect(warnings).toEqual([
+      ['check file permission', expect.stringContaining('"/srv/data" exist, but the permission is "drwxr-xr--"')],
+      ['found invalid file under data directory', 'notes'],
+    ]);
+  });
+
+  it('that is a file is no directory', () => {
+    disk.open('/srv/data', { write: true, create: true }).close();
+    expect(() => openDataDir(disk, paths, log)).toThrow('ENOTDIR');
+  });
+});
+
+describe('data is refused', () => {
+  it('of a proxy of long ago', () => {
+    disk.mkdir('/srv/data/proxy', 0o700);
+    expect(() => openDataDir(disk, paths, log)).toThrow(DataRefused);
+  });
+
+  it('that a tool has not finished, and the lock is free again', () => {
+    disk.mkdir('/srv/data/member', 0o700);
+    disk.open('/srv/data/member/incomplete', { write: true, create: true }).close();
+    for (let i = 0; i < 2; i++) expect(() => openDataDir(disk, paths, log)).toThrow('/srv/data is incomplete');
+    disk.unlink('/srv/data/member/incomplete');
+    openDataDir(disk, paths, log);
+  });
+});

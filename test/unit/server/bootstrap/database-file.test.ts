@@ -1,0 +1,346 @@
+// What an orderly stop leaves for etcd, and what a start makes of it: also when somebody wrote into it, and after a crash at any step.
+import { describe, expect, it } from 'vitest';
+import { type Disk, DiskError, type DiskFile, type OpenOptions } from '../../../../src/base/disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import {
+  adoptStore,
+  type DatabaseKind,
+  exportBytesMax,
+  exportDatabase,
+  leaveDatabaseFile,
+  setFileAside,
+  settleDatabase,
+} from '../../../../src/server/bootstrap/database-file.ts';
+import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
+import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
+import { contentOfBackend, openAt, sample } from '../offline/harness.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { plain } from '../../store/bbolt/harness.ts';
+import { keptLog, startOn } from './harness.ts';
+import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
+import { NewerFormatError } from '../../../../src/store/revlog/format-error.ts';
+import { formatVersion, headerRecordBytes, recordHeader, recordType, sealRecord } from '../../../../src/store/revlog/format.ts';
+import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
+
+const clock = new RealClock();
+const snapDir = '/d/member/snap';
+const db = `${snapDir}/db`;
+
+async function newStore(disk: Disk, dir: string): Promise<void> {
+  disk.mkdir(snapDir, 0o700);
+  const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir });
+  for (const [bucket, entries] of Object.entries(sample.entries))
+    for (const [key, value] of entries) builder.addEntry(bucket as 'meta', key, value);
+  for (const row of sample.rows) builder.addRow(row);
+  await builder.finish();
+}
+
+async function stop(disk: Disk): Promise<void> {
+  const backend = openAt(disk, db);
+  expect(await exportDatabase({ disk, clock, log: silentLog, snapDir, backend })).toBe(true);
+  await backend.close();
+  leaveDatabaseFile(disk, snapDir);
+}
+
+function namesAt(disk: Disk): string[][] {
+  return [snapDir, `${db}.store`].map((dir) => disk.list(dir));
+}
+
+function contentAt(disk: Disk): unknown {
+  const backend = openAt(disk, db);
+  const content = plain(contentOfBackend(backend));
+  backend.abandon();
+  return content;
+}
+
+function change(disk: Disk, at: number): void {
+  const file = disk.open(db, { write: true });
+  const byte = new Uint8Array(1);
+  file.read(byte, at);
+  file.write(Uint8Array.of((byte[0] as number) ^ 1), at);
+  file.sync();
+  file.close();
+}
+
+/** The file that a stop leaves cannot be read. */
+class SpoiltDisk extends MemoryDisk {
+  fault = '';
+
+  override open(path: string, options: OpenOptions): DiskFile {
+    const spoilt = this.fault !== '' && path === 'data/member/snap/db';
+    if (spoilt) throw new DiskError({ code: this.fault, op: 'open', path });
+    return super.open(path, options);
+  }
+}
+
+/** The disk as a crash would leave it in front of the `n`-th change of a name. */
+class CrashingDisk extends MemoryDisk {
+  left = Infinity;
+
+  override rename(from: string, to: string): void {
+    this.#step();
+    super.rename(from, to);
+  }
+
+  override unlink(path: string): void {
+    this.#step();
+    super.unlink(path);
+  }
+
+  override removeTree(path: string): void {
+    if (this.stat(path) !== undefined) this.#step();
+    super.removeTree(path);
+  }
+
+  #step(): void {
+    if (this.left-- <= 0) throw new Error('crash');
+  }
+}
+
+describe('what a start finds', () => {
+  const [head, other] = [Buffer.alloc(9000, 1), Buffer.concat([Buffer.alloc(8191, 1), Buffer.alloc(809, 2)])];
+  const short = Buffer.alloc(8191, 1);
+  const store = Buffer.from('segment');
+  type Files = Record<string, Buffer>;
+
+  function diskWith(files: Files): MemoryDisk {
+    const disk = new MemoryDisk(clock);
+    disk.mkdir(snapDir, 0o700);
+    for (const [name, content] of Object.entries(files)) {
+      if (name.includes('/')) disk.mkdir(`${snapDir}/${name.slice(0, name.indexOf('/'))}`, 0o700);
+      const file = disk.open(`${snapDir}/${name}`, { write: true, create: true });
+      file.write(content, 0);
+      file.close();
+    }
+    return disk;
+  }
+  const filesOf = (disk: Disk): string[] =>
+    disk
+      .list(snapDir)
+      .flatMap((n) => (disk.stat(`${snapDir}/${n}`)?.isDirectory === true ? disk.list(`${snapDir}/${n}`).map((f) => `${n}/${f}`) : [n]));
+
+  it.each<[string, Files, DatabaseKind, string[]]>([
+    ['nothing', {}, 'none', []],
+    ['the store', { 'db/s': store }, 'store', ['db/s']],
+    ['a file of etcd', { db: head }, 'foreign', ['db']],
+    ['its own file, and no store', { db: head, 'db.exported': head }, 'changed', ['db', 'db.exported']],
+    ['its own file beside the store', { db: head, 'db.exported': head, 'db.store/s': store }, 'store', ['db/s', 'db.exported']],
+    [
+      'a changed file beside the store',
+      { db: other, 'db.exported': head, 'db.store/s': store },
+      'changed',
+      ['db', 'db.exported', 'db.store/s'],
+    ],
+    ['a file that was cut short', { db: short, 'db.exported': short, 'db.store/s': store }, 'changed', ['db', 'db.exported', 'db.store/s']],
+    ['the store that is yet to come into its place', { 'db.exported': head, 'db.store/s': store }, 'store', ['db/s', 'db.exported']],
+    ['a file in the making', { 'db/s': store, 'db.export': head }, 'store', ['db/s']],
+    ['a file that was being taken over', { 'db.adopted': other, 'db.exported': head }, 'changed', ['db', 'db.exported']],
+    // Else the next stop that is cut off would bring it back.
+    ['the store, and the file that it was made from', { 'db/s': store, 'db.adopted': other }, 'store', ['db/s']],
+    ['the rest of a store that was being removed', { 'db/removing': store, 'db.store/s': store }, 'store', ['db/s']],
+    ['the rest of one beside the store', { 'db/s': store, 'db.store/removing': store }, 'store', ['db/s']],
+  ])('%s', (_name, files, kind, left) => {
+    const disk = diskWith(files);
+    expect(settleDatabase(disk, snapDir)).toBe(kind);
+    expect(filesOf(disk)).toEqual(left);
+  });
+
+  it('a file that nobody can read makes way for the store beside it, if there is one', () => {
+    const disk = diskWith({ db: other, 'db.store/s': store });
+    expect(setFileAside(disk, snapDir)).toBe(`${db}.damaged`);
+    expect(filesOf(disk)).toEqual(['db/s', 'db.damaged']);
+    const alone = diskWith({ db: other });
+    expect(setFileAside(alone, snapDir)).toBeUndefined();
+    expect(filesOf(alone)).toEqual(['db']);
+  });
+});
+
+describe('the database file', () => {
+  it('is written of a store that is not too large for a stop, nor for the disk', async () => {
+    const disk = new MemoryDisk(clock);
+    await newStore(disk, db);
+    const backend = openAt(disk, db);
+    for (const [inUse, free, expected] of [
+      [exportBytesMax, exportBytesMax, true],
+      [exportBytesMax + 1, 2 * exportBytesMax, false],
+      [5000, 4999, false],
+      [5000, 5000, true],
+    ] as const) {
+      Object.defineProperty(backend, 'sizeInUseBytes', { get: () => inUse, configurable: true });
+      disk.freeBytes = () => free;
+      expect(await exportDatabase({ disk, clock, log: silentLog, snapDir, backend })).toBe(expected);
+      expect(disk.list(snapDir)).toEqual(expected ? ['db', 'db.export', 'db.exported'] : ['db']);
+      for (const name of ['db.export', 'db.exported']) disk.removeTree(`${snapDir}/${name}`);
+    }
+    expect(backend.openReads).toBe(0);
+    backend.abandon();
+  });
+
+  it('is what etcd would have written, and the store comes back untouched', async () => {
+    const disk = new MemoryDisk(clock);
+    expect(settleDatabase(disk, '/none')).toBe('none');
+    await newStore(disk, db);
+    expect(settleDatabase(disk, snapDir)).toBe('store');
+    const before = contentAt(disk);
+    await stop(disk);
+    const file = disk.open(db, { write: false });
+    const bolt = new BoltStore(new BoltReader(file));
+    expect(bolt.entries('authUsers')).toHaveLength(1);
+    let rows = 0;
+    for (const scan = bolt.rows(); scan.next() !== undefined;) rows++;
+    expect(rows).toBe(sample.rows.length);
+    file.close();
+    expect(settleDatabase(disk, snapDir)).toBe('store');
+    expect(contentAt(disk)).toEqual(before);
+    await stop(disk);
+    expect(settleDatabase(disk, snapDir)).toBe('store');
+  });
+
+  it.each(['as it was left', 'changed by somebody else'])(
+    '%s stays where it is beside a store of a later format, and so does that',
+    async (how) => {
+      const disk = new MemoryDisk(clock);
+      await newStore(disk, db);
+      await stop(disk);
+      if (how !== 'as it was left') change(disk, 100);
+      const name = disk.list(`${db}.store`).find((n) => n.endsWith('.seg')) as string;
+      const segment = disk.open(`${db}.store/${name}`, { write: true });
+      const header = Buffer.alloc(headerRecordBytes);
+      segment.read(header, 0);
+      header.writeUInt32LE(formatVersion + 1, recordHeader + 8);
+      sealRecord(header, 0, headerRecordBytes, recordType.header);
+      segment.write(header, 0);
+      segment.close();
+      const before = namesAt(disk);
+      expect(() => settleDatabase(disk, snapDir)).toThrow(NewerFormatError);
+      expect(namesAt(disk)).toEqual(before);
+    },
+  );
+
+  it('counts also beside a store that cannot be read', async () => {
+    const disk = new MemoryDisk(clock);
+    await newStore(disk, db);
+    await stop(disk);
+    change(disk, 100);
+    const open = disk.open.bind(disk);
+    disk.open = (path, options) => {
+      if (path.endsWith('.seg')) throw new DiskError({ code: 'EIO', op: 'open', path });
+      return open(path, options);
+    };
+    expect(settleDatabase(disk, snapDir)).toBe('changed');
+  });
+
+  it('counts when somebody wrote into it', async () => {
+    const disk = new MemoryDisk(clock);
+    await newStore(disk, db);
+    await stop(disk);
+    // A transaction of bbolt changes a meta page.
+    change(disk, 100);
+    expect(settleDatabase(disk, snapDir)).toBe('changed');
+    change(disk, 100);
+    expect(settleDatabase(disk, snapDir)).toBe('store');
+  });
+
+  it('never keeps the store beside it from starting', async () => {
+    const spoil: Readonly<Record<string, (disk: SpoiltDisk) => void>> = {
+      'an empty file': (disk) => disk.open('data/member/snap/db', { write: true, truncate: true }).close(),
+      'no bbolt file': (disk) => disk.open('data/member/snap/db', { write: true }).write(new Uint8Array(8192), 0),
+      'a file of another user': (disk) => void (disk.fault = 'EACCES'),
+      'a bad sector': (disk) => void (disk.fault = 'EIO'),
+    };
+    for (const [name, how] of Object.entries(spoil)) {
+      const disk = new SpoiltDisk(clock);
+      const first = await startOn(disk);
+      await first.client.put(Buffer.from('k'), Buffer.from('v'));
+      await first.stop();
+      how(disk);
+      const { log, lines } = keptLog();
+      const again = await startOn(disk, { log });
+      expect(await again.client.getText(Buffer.from('k')), name).toBe('v');
+      expect(lines.find((l) => l.level === 'warn' && l.message.includes('store beside it'))?.fields['set-aside'], name).toBe(
+        'data/member/snap/db.damaged',
+      );
+      await again.stop();
+    }
+  });
+
+  it('is left out when it cannot be written, and the store stays whole', async () => {
+    const file = 'data/member/snap/db';
+    const faults: readonly (readonly [string, FaultyDisk['fault']])[] = [
+      ['no room', (op, path) => (op === 'write' && path === `${file}.export` ? 'ENOSPC' : undefined)],
+      ['a failed sync', (op, path) => (op === 'sync' && path === `${file}.export` ? 'EIO' : undefined)],
+      ['no mark', (op, path) => (op === 'open' && path === `${file}.exported` ? 'EMFILE' : undefined)],
+      ['the store stays in its place', (op, path) => (op === 'rename' && path === file ? 'EIO' : undefined)],
+      ['the file does not come into it', (op, path) => (op === 'rename' && path === `${file}.export` ? 'EIO' : undefined)],
+    ];
+    for (const [name, fault] of faults) {
+      const disk = new FaultyDisk(clock);
+      const { log, lines } = keptLog();
+      const first = await startOn(disk, { log });
+      await first.client.put(Buffer.from('k'), Buffer.from('v'));
+      disk.fault = fault;
+      await first.stop();
+      disk.fault = () => undefined;
+      expect(lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is whole')).length, name).toBe(1);
+      expect(disk.list('data/member/snap'), name).not.toContain('db.export');
+      const again = await startOn(disk);
+      expect(await again.client.getText(Buffer.from('k')), name).toBe('v');
+      await again.stop();
+      expect(disk.stat(file)?.isDirectory, name).toBe(false);
+    }
+  });
+
+  it('has one truth after a crash at any step', async () => {
+    const steps: readonly [
+      name: string,
+      prepare: (disk: CrashingDisk) => Promise<void>,
+      run: (disk: CrashingDisk) => void,
+      DatabaseKind,
+    ][] = [
+      [
+        'stop',
+        async (disk) => {
+          const backend = openAt(disk, db);
+          await exportDatabase({ disk, clock, log: silentLog, snapDir, backend });
+          await backend.close();
+        },
+        (disk) => leaveDatabaseFile(disk, snapDir),
+        'store',
+      ],
+      ['start', stop, (disk) => void settleDatabase(disk, snapDir), 'store'],
+      [
+        'adopt',
+        async (disk) => {
+          await stop(disk);
+          change(disk, 100);
+          await newStore(disk, `${snapDir}/tmp-db-adopted`);
+        },
+        (disk) => adoptStore(disk, snapDir, `${snapDir}/tmp-db-adopted`),
+        'changed',
+      ],
+    ];
+    for (const [name, prepare, run, kind] of steps) {
+      for (let at = 0; ; at++) {
+        const disk = new CrashingDisk(clock);
+        await newStore(disk, db);
+        await prepare(disk);
+        disk.left = at;
+        let crashed = false;
+        try {
+          run(disk);
+        } catch {
+          crashed = true;
+        }
+        disk.left = Infinity;
+        const found = settleDatabase(disk, snapDir);
+        expect([kind, 'store'], `${name}, crash before step ${at}`).toContain(found);
+        if (found === 'store') expect(contentAt(disk)).toBeDefined();
+        else expect(disk.stat(db)?.isDirectory).toBe(false);
+        if (!crashed) break;
+        expect(at).toBeLessThan(20);
+      }
+    }
+  });
+});

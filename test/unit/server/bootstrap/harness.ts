@@ -1,0 +1,89 @@
+/** A whole member in this process on a disk in memory, with what a start may be given: a running cluster to ask, a log that is read. */
+import type { Disk } from '../../../../src/base/disk.ts';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { Client } from '../../../../src/client/index.ts';
+import { PasswordWorker } from '../../../../src/host/password-worker.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { RealRandom } from '../../../../src/host/real-random.ts';
+import { parseTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { buildConfig } from '../../../../src/server/config/build-config.ts';
+import type { ServerConfig } from '../../../../src/server/config/config.ts';
+import { readOptions } from '../../../../src/server/config/options.ts';
+import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
+import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
+
+export const clock = new RealClock();
+
+export interface Line {
+  readonly level: string;
+  readonly message: string;
+  readonly fields: Readonly<Record<string, unknown>>;
+}
+
+/** A log that keeps what it is told. */
+export function keptLog(): { readonly log: Log; readonly lines: Line[] } {
+  const lines: Line[] = [];
+  const at =
+    (level: string) =>
+    (message: string, fields: Readonly<Record<string, unknown>> = {}): void =>
+      void lines.push({ level, message, fields });
+  const log: Log = { ...silentLog, info: at('info'), warn: at('warn'), error: at('error'), named: () => log };
+  return { log, lines };
+}
+
+export interface Member {
+  readonly client: Client;
+  readonly server: RunningServer;
+  stop(): Promise<void>;
+}
+
+const noFiles = (): never => {
+  throw new Error('no files');
+};
+
+const url = 'http://127.0.0.1:0';
+
+export function configOf(args: readonly string[] = []): ServerConfig {
+  const argv = [
+    '--data-dir=data',
+    `--listen-client-urls=${url}`,
+    `--advertise-client-urls=${url}`,
+    '--listen-peer-urls=http://127.0.0.1:0',
+    ...args,
+  ];
+  return buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
+}
+
+/** Resolves once the member serves; rejects with what refuses the start. */
+export async function startOn(
+  disk: Disk,
+  options: { readonly args?: readonly string[]; readonly log?: Log } & Partial<
+    Omit<ServerOptions, 'config' | 'disk' | 'random' | 'tokens' | 'runtime'>
+  > = {},
+): Promise<Member> {
+  const random = new RealRandom();
+  const { args, log, ...more } = options;
+  const server = await startServer({
+    config: configOf(args),
+    disk,
+    clock,
+    random,
+    log: log ?? silentLog,
+    hasher: new PasswordWorker(),
+    tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
+    runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
+    listen: false,
+    databaseFile: true,
+    onFatal: () => undefined,
+    ...more,
+  });
+  const client = new Client({ endpoints: ['in-process'], connect: () => server.channel() });
+  return {
+    client,
+    server,
+    async stop() {
+      client.close();
+      await server.stop();
+    },
+  };
+}

@@ -1,0 +1,315 @@
+// A start on what a former life has left: log, snapshot and store have to be of one member that may go on, or the start is refused.
+import { describe, expect, it } from 'vitest';
+import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
+import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import type { Entry, HardState, SnapshotMetadata } from '../../../../src/raft/types.ts';
+import { bootstrap, type Bootstrapped } from '../../../../src/server/bootstrap/bootstrap.ts';
+import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
+import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { memberJson } from '../../../../src/server/membership/member-json.ts';
+import { idText } from '../../../../src/server/membership/ids.ts';
+import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { WAL } from '../../../../src/server/wal/wal.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { openAt } from '../offline/harness.ts';
+import { clock, configOf } from './harness.ts';
+
+const paths = dataPaths({ dataDir: 'data', walDir: '' });
+const ids = { NodeID: 0xan, ClusterID: 0xcn };
+const confStateOf = (...voters: bigint[]) => ({ voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false });
+const memberOf = (id: bigint): ClusterMember => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:1`], clientUrls: [], isLearner: false });
+const entry = (Index: number, Term: number): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(0) });
+
+/** Entries 1 … 5; the store has applied four of them. */
+const log = [entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2), entry(5, 3)];
+
+interface Former {
+  readonly ids?: { readonly NodeID: bigint; readonly ClusterID: bigint };
+  readonly entries?: readonly Entry[];
+  readonly hardState?: HardState;
+  /** What is in a log without entries. */
+  readonly vote?: HardState;
+  /** A raft snapshot that the log knows. */
+  readonly snapshot?: SnapshotMetadata;
+  readonly store?: (backend: LogBackend) => void;
+}
+
+class Directory {
+  readonly disk = new FaultyDisk(clock);
+  readonly installed: SnapshotMetadata[] = [];
+  readonly warnings: string[] = [];
+  /** Whether all that the newest start wrote into the log was synced when it was done. */
+  durable = true;
+
+  constructor() {
+    this.disk.mkdir(paths.snapDir, 0o700);
+  }
+
+  async leave({ entries = log, hardState = { term: 3, vote: 0xan, commit: 3 }, snapshot, store, ...former }: Former = {}): Promise<this> {
+    const { disk } = this;
+    const options = { disk, clock, dir: paths.walDir, log: silentLog, onFatal: () => undefined };
+    const wal = WAL.create(options, Metadata.encode(former.ids ?? ids));
+    const saved = entries.length > 0 ? hardState : former.vote;
+    if (saved !== undefined) await new Promise<void>((resolve) => wal.save(entries, saved, true, resolve));
+    if (snapshot !== undefined) {
+      new Snapshotter({ disk, dir: paths.snapDir, log: silentLog }).saveSync({ data: new Uint8Array(0), metadata: snapshot });
+      await new Promise<void>((resolve) =>
+        wal.saveSnapshot({ index: snapshot.index, term: snapshot.term, confState: snapshot.confState }, resolve),
+      );
+    }
+    await wal.close();
+    const backend = openAt(disk, paths.backendDir);
+    if (store === undefined) {
+      backend.put('members', utf8(idText(0xan)), utf8(memberJson(memberOf(0xan))));
+      backend.setConfState(confStateOf(0xan));
+      backend.setConsistentIndex(4, 2);
+    } else store(backend);
+    await backend.close();
+    return this;
+  }
+
+  async start(args: readonly string[] = [], remote?: RemoteClusterSource): Promise<Bootstrapped> {
+    const { disk } = this;
+    const backend = openAt(disk, paths.backendDir);
+    let unsynced = false;
+    disk.fault = (op, path) => {
+      if (path.startsWith(paths.walDir) && (op === 'write' || op === 'sync')) unsynced = op === 'write';
+      return undefined;
+    };
+    try {
+      const started = await bootstrap({
+        config: configOf(args),
+        serverVersion: '3.7.1',
+        disk,
+        clock,
+        log: { ...silentLog, warn: (message) => void this.warnings.push(message) },
+        paths,
+        backend,
+        walObserver: { synced: () => undefined, wrote: () => undefined },
+        onDiskError: () => undefined,
+        urls: new UrlComparison(clock, () => Promise.resolve(undefined)),
+        remote,
+        installDatabase: (metadata) => {
+          this.installed.push(metadata);
+          backend.setConfState(metadata.confState ?? confStateOf());
+          backend.setConsistentIndex(metadata.index, metadata.term);
+          return Promise.resolve(backend);
+        },
+      });
+      this.durable = !unsynced;
+      await started.wal.close();
+      return started;
+    } finally {
+      backend.abandon();
+    }
+  }
+}
+
+const left = (former: Former = {}): Promise<Directory> => new Directory().leave(former);
+
+describe('a member that has served', () => {
+  it('goes on from its store, which holds committed entries alone', async () => {
+    const { raftInitial, ...rest } = await (await left()).start();
+    expect(rest).toMatchObject({ memberId: 0xan, clusterId: 0xcn, snapshotIndex: 0, repaired: false, remotes: [] });
+    expect(raftInitial).toMatchObject({ hardState: { term: 3, vote: 0xan, commit: 4 }, confState: confStateOf(0xan), applied: 4 });
+    expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5]);
+  });
+
+  it('warns when only the log in --wal-dir is left of it', async () => {
+    const [whole, emptied] = [await left(), await left({ store: () => undefined })];
+    for (const directory of [whole, emptied]) await directory.start(['--wal-dir', paths.walDir]);
+    expect([whole.warnings, emptied.warnings]).toEqual([[], [expect.stringContaining('empty both directories')]]);
+  });
+
+  it('keeps a commit index that is ahead of its store', async () => {
+    const directory = await left({ hardState: { term: 3, vote: 0n, commit: 5 } });
+    expect((await directory.start()).raftInitial).toMatchObject({ hardState: { commit: 5 }, applied: 4 });
+  });
+
+  it('as the only voter keeps its whole log, when --force-new-cluster was left in its settings', async () => {
+    for (const snapshot of [undefined, { index: 3, term: 2, confState: confStateOf(0xan) }]) {
+      const { raftInitial } = await (await left(snapshot === undefined ? {} : { snapshot })).start(['--force-new-cluster']);
+      expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5].slice(snapshot?.index ?? 0));
+      expect(raftInitial.hardState).toEqual({ term: 3, vote: 0xan, commit: 5 });
+    }
+  });
+
+  it('forced to go on alone drops what was not committed, and has the removal of the others in its log before it does anything', async () => {
+    const directory = await left({
+      store: (b) => {
+        for (const id of [0xan, 0xbn]) b.put('members', utf8(idText(id)), utf8(memberJson(memberOf(id))));
+        b.setConfState(confStateOf(0xan, 0xbn));
+        b.setConsistentIndex(4, 2);
+      },
+    });
+    const { raftInitial } = await directory.start(['--force-new-cluster']);
+    const change = raftInitial.entries.at(-1);
+    expect([change?.Index, change?.Type, directory.durable]).toEqual([5, 1, true]);
+    expect(ConfChangeCodec.decode(change?.Data ?? new Uint8Array(0))).toMatchObject({ type: 1, nodeId: 0xbn });
+  });
+
+  it('counts nobody as a voter who is no member, as far as it knows the members', async () => {
+    const confStateWith = async (members: readonly bigint[]): Promise<unknown> => {
+      const directory = await left({
+        store: (b) => {
+          for (const id of members) b.put('members', utf8(idText(id)), utf8(memberJson(memberOf(id))));
+          b.setConfState(confStateOf(0xan, 0xbn));
+          b.setConsistentIndex(4, 2);
+        },
+      });
+      return (await directory.start()).raftInitial.confState?.voters;
+    };
+    expect(await confStateWith([0xan])).toEqual([0xan]);
+    expect(await confStateWith([0xan, 0xbn])).toEqual([0xan, 0xbn]);
+    expect(await confStateWith([])).toEqual([0xan, 0xbn]);
+  });
+
+  it('keeps its log when the store had nothing yet', async () => {
+    const { raftInitial } = await (await left({ store: () => undefined })).start();
+    expect(raftInitial).toMatchObject({ hardState: { term: 3, vote: 0xan, commit: 3 }, applied: 0 });
+    expect(raftInitial.entries).toHaveLength(5);
+  });
+
+  it('keeps its vote when it had nothing else', async () => {
+    const vote = { term: 3, vote: 0xbn, commit: 0 };
+    const { memberId, raftInitial } = await (await left({ entries: [], vote, store: () => undefined })).start();
+    expect([memberId, raftInitial.hardState, raftInitial.entries]).toEqual([0xan, vote, []]);
+  });
+
+  it('asks nobody for the others once its store tells of them', async () => {
+    const ask = { members: () => Promise.reject(new Error('asked')) } as unknown as RemoteClusterSource;
+    const args = ['--initial-cluster-state=existing', '--initial-cluster=default=http://localhost:2380,b=http://hb:1'];
+    expect((await (await left()).start(args, ask)).remotes).toEqual([]);
+    await expect((await left({ store: () => undefined })).start(args, ask)).rejects.toThrow('asked');
+  });
+});
+
+describe('a start is refused', () => {
+  const members = (backend: LogBackend, index = 4, term = 2): void => {
+    backend.put('members', utf8(idText(0xan)), utf8(memberJson(memberOf(0xan))));
+    backend.setConsistentIndex(index, term);
+  };
+  it.each<[string, Former, string]>([
+    [
+      'of a member that was removed',
+      { store: (b) => (members(b), b.put('members_removed', utf8('a'), utf8('removed'))) },
+      'member a has been permanently removed from the cluster',
+    ],
+    [
+      'when the log ends before the store',
+      { store: (b) => members(b, 6, 3) },
+      'the WAL in data/member/wal ends at raft index 5, before what the store holds (6)',
+    ],
+    [
+      'when log and store tell of different terms',
+      { store: (b) => members(b, 4, 1) },
+      'raft index 4 has term 1 in the one and 2 in the other',
+    ],
+    [
+      'when they do so behind a snapshot',
+      { snapshot: { index: 2, term: 1, confState: confStateOf(0xan) }, store: (b) => members(b, 4, 1) },
+      'raft index 4 has term 1 in the one and 2 in the other',
+    ],
+    [
+      'when the store lags behind the snapshot',
+      { entries: log, snapshot: { index: 5, term: 3, confState: confStateOf(0xan) } },
+      'the store reaches raft index 4, the newest snapshot 5',
+    ],
+    [
+      'on data of a newer cluster',
+      { store: (b) => (members(b), b.put('cluster', utf8('clusterVersion'), utf8('3.8.0'))) },
+      'invalid downgrade; server version is lower than determined cluster version (server 3.7.1, data 3.8.0)',
+    ],
+    [
+      'on a store of a newer version',
+      { store: (b) => (members(b), b.put('meta', utf8('storageVersion'), utf8('3.8.0'))) },
+      '(server 3.7.1, data 3.8.0)',
+    ],
+  ])('%s, and leaves the log free', async (_, former, message) => {
+    const directory = await left(former);
+    // Who mends it must not find the log locked.
+    for (let i = 0; i < 2; i++) await expect(directory.start()).rejects.toThrow(message);
+  });
+
+  it('not at the borders of these rules', async () => {
+    const versions = (b: LogBackend): void => {
+      for (const [bucket, key] of [
+        ['cluster', 'clusterVersion'],
+        ['meta', 'storageVersion'],
+      ] as const)
+        b.put(bucket, utf8(key), utf8('3.7.0'));
+      b.put('members_removed', utf8('b'), utf8('removed'));
+    };
+    const all = await left({ store: (b) => (members(b, 5, 3), versions(b)) });
+    expect((await all.start()).raftInitial.applied).toBe(5);
+    const snapshot = { index: 4, term: 2, confState: confStateOf(0xan) };
+    const { raftInitial, snapshotIndex } = await (await left({ snapshot })).start();
+    expect([snapshotIndex, raftInitial.applied, raftInitial.entries.map((e) => e.Index)]).toEqual([4, 4, [5]]);
+  });
+});
+
+describe('a received snapshot whose database was not yet the store', () => {
+  const snapshot = { index: 5, term: 3, confState: confStateOf(0xan, 0xbn) };
+  const withDatabase = async (former: Former): Promise<Directory> => {
+    const directory = await left(former);
+    const path = new Snapshotter({ disk: directory.disk, dir: paths.snapDir, log: silentLog }).databasePath(snapshot.index);
+    directory.disk.open(path, { write: true, create: true }).close();
+    return directory;
+  };
+
+  it('takes its place now', async () => {
+    const directory = await withDatabase({ snapshot });
+    expect((await directory.start()).raftInitial).toMatchObject({ applied: 5, snapshotIndex: 5, snapshotTerm: 3 });
+    expect(directory.installed).toMatchObject([{ index: 5, term: 3 }]);
+  });
+
+  it('is left alone when the store has come as far', async () => {
+    const directory = await withDatabase({ snapshot, store: (b) => b.setConsistentIndex(5, 3) });
+    expect((await directory.start()).raftInitial.applied).toBe(5);
+    expect(directory.installed).toEqual([]);
+  });
+});
+
+describe('a first start that was cut off before its first entry', () => {
+  const nothing = { entries: [], store: () => undefined };
+
+  it('is done again, and to the same end', async () => {
+    const fresh = await new Directory().start();
+    const cutOff = { NodeID: fresh.memberId, ClusterID: fresh.clusterId };
+    const directory = await left({ ids: cutOff, ...nothing });
+    const again = await directory.start();
+    expect(again.raftInitial).toEqual(fresh.raftInitial);
+    expect([again.raftInitial.entries.length, directory.durable]).toEqual([1, true]);
+    // The entries are in the log before anybody hears of them.
+    const { entries } = (await directory.start()).raftInitial;
+    expect(entries.map((e) => Buffer.from(e.Data))).toEqual(fresh.raftInitial.entries.map((e) => e.Data));
+  });
+
+  it('is refused with a configuration for another member or cluster', async () => {
+    const { memberId, clusterId } = await new Directory().start();
+    for (const other of [
+      { NodeID: memberId, ClusterID: 0xcn },
+      { NodeID: 0xan, ClusterID: clusterId },
+    ])
+      await expect((await left({ ids: other, ...nothing })).start()).rejects.toThrow(
+        `was made for member ${idText(other.NodeID)} of cluster ${idText(other.ClusterID)}`,
+      );
+  });
+
+  it('of a member that joins goes on as the one that it was', async () => {
+    const remote: RemoteClusterSource = {
+      members: () => Promise.resolve({ clusterId: 0xcn, members: [memberOf(0xan), memberOf(0xbn)] }),
+      version: () => Promise.reject(new Error('not asked')),
+      downgradeEnabled: () => Promise.reject(new Error('not asked')),
+    };
+    const args = ['--initial-cluster-state=existing', '--initial-cluster=default=http://localhost:2380,b=http://hb:1'];
+    const started = await (await left(nothing)).start(args, remote);
+    expect(started).toMatchObject({ memberId: 0xan, clusterId: 0xcn, remotes: [{ id: 0xbn }] });
+    expect(started.raftInitial).toMatchObject({ entries: [], hardState: { term: 0, vote: 0n, commit: 0 }, applied: 0 });
+  });
+});

@@ -1,0 +1,145 @@
+/** A member alone on a simulated disk and clock, which lives until it is stopped or its machine goes down. */
+import type { Clock, Timer } from '../../../../src/base/clock.ts';
+import { DiskError } from '../../../../src/base/disk.ts';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { Client } from '../../../../src/client/index.ts';
+import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
+import { type RunningServer, startServer } from '../../../../src/server/server.ts';
+import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
+import { StepClock } from '../../store/step-clock.ts';
+import { configOf } from './harness.ts';
+
+/** A disk as overlayfs shows it: directories that came with the image cannot be renamed. */
+export class ImageDisk extends SimDisk {
+  readonly #image = new Set<string>();
+
+  /** What is there now came with the image. */
+  freeze(path: string): void {
+    if (this.stat(path)?.isDirectory !== true) return;
+    this.#image.add(path);
+    for (const name of this.list(path)) this.freeze(`${path}/${name}`);
+  }
+
+  override rename(from: string, to: string): void {
+    if (this.#image.has(from)) throw new DiskError({ code: 'EXDEV', op: 'rename', path: from });
+    super.rename(from, to);
+  }
+
+  override removeTree(path: string): void {
+    super.removeTree(path);
+    this.#image.delete(path);
+  }
+}
+
+/** Time of one life: when that is over, nothing that it had planned happens. */
+class LifeClock implements Clock {
+  readonly #clock: StepClock;
+  readonly #alive: () => boolean;
+
+  constructor(clock: StepClock, alive: () => boolean) {
+    this.#clock = clock;
+    this.#alive = alive;
+  }
+  mono(): number {
+    return this.#clock.mono();
+  }
+  wall(): number {
+    return this.#clock.wall();
+  }
+  after(ms: number, fn: () => void): Timer {
+    return this.#clock.after(ms, this.#living(fn));
+  }
+  every(ms: number, fn: () => void): Timer {
+    return this.#clock.every(ms, this.#living(fn));
+  }
+  defer(fn: () => void): void {
+    this.#clock.defer(this.#living(fn));
+  }
+  #living(fn: () => void): () => void {
+    return () => {
+      if (this.#alive()) fn();
+    };
+  }
+}
+
+export class SimMember {
+  readonly clock = new StepClock();
+  readonly disk: ImageDisk;
+  #server: RunningServer | undefined;
+  #client: Client | undefined;
+
+  constructor(seed: number) {
+    this.disk = new ImageDisk({ clock: this.clock, random: new SeededRandom(seed) });
+  }
+
+  /** False when the machine went down before the member served. @throws what refuses the start */
+  async start(options: { readonly args?: readonly string[]; readonly log?: Log } = {}): Promise<boolean> {
+    const { disk } = this;
+    const { epoch } = disk;
+    const clock = new LifeClock(this.clock, () => disk.epoch === epoch);
+    const random = new SeededRandom(epoch + 1);
+    this.#server = await this.#until(() =>
+      startServer({
+        config: configOf(options.args),
+        disk,
+        clock,
+        random,
+        log: options.log ?? silentLog,
+        hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
+        tokens: new SimpleTokens({ clock, random, ttlMs: 300_000 }),
+        runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
+        listen: false,
+        databaseFile: true,
+        upgradesEtcd: true,
+        onFatal: () => undefined,
+      }),
+    );
+    const server = this.#server;
+    if (server !== undefined) this.#client = new Client({ endpoints: ['in-process'], connect: () => server.channel() });
+    return server !== undefined;
+  }
+
+  /** Resolves when it was acknowledged. */
+  async put(key: string, value: string): Promise<void> {
+    await this.#until(() => (this.#client as Client).put(Buffer.from(key), Buffer.from(value)));
+  }
+
+  async get(key: string): Promise<string | undefined> {
+    return await this.#until(() => (this.#client as Client).getText(Buffer.from(key)));
+  }
+
+  /** False when the machine went down in it. */
+  async stop(): Promise<boolean> {
+    const server = this.#server as RunningServer;
+    this.#client?.close();
+    this.#server = this.#client = undefined;
+    return (await this.#until(() => server.stop().then(() => true))) === true;
+  }
+
+  /** Runs the clock until this is done; undefined when the machine went down first. */
+  async #until<T>(work: () => Promise<T>): Promise<T | undefined> {
+    const { disk, clock } = this;
+    const { epoch } = disk;
+    let outcome: { readonly value: T } | { readonly error: unknown } | undefined;
+    work().then(
+      (value) => (outcome = { value }),
+      (error: unknown) => (outcome = { error }),
+    );
+    for (let turns = 1; outcome === undefined && disk.epoch === epoch; turns++) {
+      // Modules that are loaded when they are needed come in turns of the real event loop.
+      if (turns % 64 === 0) await new Promise((resolve) => setImmediate(resolve));
+      for (let i = 0; i < 4; i++) await Promise.resolve();
+      try {
+        clock.step();
+      } catch (error) {
+        if (!(error instanceof SimCrash)) throw error;
+      }
+    }
+    // What the old life had under way ends here.
+    for (let i = 0; i < 20; i++) await Promise.resolve();
+    if (disk.epoch !== epoch || outcome === undefined) return undefined;
+    if ('error' in outcome) throw outcome.error;
+    return outcome.value;
+  }
+}

@@ -1,0 +1,49 @@
+// The flags by name: etcd's, as one of its releases had them, and those of this program alone.
+import { describe, expect, it } from 'vitest';
+import { surfaceTable } from '../../../conformance/surface/surface-table.ts';
+import { featureGates, flagTable } from '../../../../src/server/config/flag-table.ts';
+
+/** Of this program alone: name, kind and default. */
+const own = [
+  ['join', 'strings', ''],
+  ['join-user', 'string', ''],
+  ['join-password-file', 'string', ''],
+  ['auto-free-space', 'bool', 'false'],
+  ['backend-cache-bytes', 'uint', '100663296'],
+  ['snapshot-send-bytes-per-second', 'uint', '0'],
+  ['console-listen-urls', 'urls', ''],
+  ['console-public-urls', 'strings', ''],
+  ['audit-log', 'string', ''],
+  ['audit-log-prefixes', 'strings', ''],
+  ['audit-log-rotation-config-json', 'string', '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'],
+] as const;
+
+const rows = surfaceTable('etcd-flags');
+const ofEtcd = rows.filter((row) => row['program'] === 'etcd');
+
+describe('a flag', () => {
+  it('of etcd is here, under its key in a config file', () => {
+    const keys = ofEtcd.map((row) => [(row['name'] ?? '').replace(/^--/, ''), row['config_key']]);
+    const known = new Map(flagTable.map((flag) => [flag.name, flag.key ?? '']));
+    expect(keys.length).toBeGreaterThan(100);
+    expect(keys.filter(([name = '', key]) => known.get(name) !== key)).toEqual([]);
+  });
+
+  it('that etcd does not have is one of these', () => {
+    const names = new Set(ofEtcd.map((row) => (row['name'] ?? '').replace(/^--/, '')));
+    const others = flagTable.filter((flag) => !names.has(flag.name)).map(({ name, kind, value }) => [name, kind, value]);
+    expect(others).toEqual(expect.arrayContaining(own.map((flag) => [...flag])));
+    for (const [name] of own) expect(flagTable.find((flag) => flag.name === name)?.key, name).toBe(name);
+  });
+
+  it('is there once', () => {
+    expect(new Set(flagTable.map((flag) => flag.name)).size).toBe(flagTable.length);
+  });
+});
+
+it('gates have etcd’s stages and defaults', () => {
+  const gates = rows.filter((row) => row['program'] === 'feature-gate');
+  expect(featureGates.map(({ name, value, stage }) => [name, String(value), stage]).sort()).toEqual(
+    gates.map((row) => [row['name'], row['default'], row['status']]).sort(),
+  );
+});

@@ -1,0 +1,166 @@
+// Texts as Go's strconv, time and net/url take them, or refuse them, in their words.
+import { describe, expect, it } from 'vitest';
+import { readBool } from '../../../../src/base/strconv.ts';
+import { type FlagDef, flagTable } from '../../../../src/server/config/flag-table.ts';
+import { flagText, type FlagValue, parseFlagValue, parseRetention, parseUrls } from '../../../../src/server/config/flag-values.ts';
+
+const parse = (name: string, text: string): FlagValue => parseFlagValue(flagTable.find((flag) => flag.name === name) as FlagDef, text);
+const outcome = (run: () => unknown): unknown => {
+  try {
+    return run();
+  } catch (error) {
+    return `refused: ${(error as Error).message}`;
+  }
+};
+
+describe('a number', () => {
+  const wrong = 'refused: parse error';
+  const beyond = 'refused: value out of range';
+  const most = Number.MAX_SAFE_INTEGER;
+
+  it.each<[string, unknown, unknown]>([
+    ['0', 0, 0],
+    ['9', 9, 9],
+    ['1_000', 1000, 1000],
+    ['0x_fF', 255, 255],
+    ['0B101', 5, 5],
+    ['017', 15, 15],
+    ['0o17', 15, 15],
+    ['0_7', 7, 7],
+    ['-5', -5, wrong],
+    ['+5', 5, wrong],
+    ['-0x10', -16, wrong],
+    ['08', wrong, wrong],
+    ['0b2', wrong, wrong],
+    ['0x', wrong, wrong],
+    ['1__0', wrong, wrong],
+    ['_1', wrong, wrong],
+    ['1_', wrong, wrong],
+    ['0_b1', wrong, wrong],
+    ['1.5', wrong, wrong],
+    ['', wrong, wrong],
+    ['9223372036854775807', most, most],
+    ['9223372036854775808', beyond, most],
+    ['18446744073709551615', beyond, most],
+    ['18446744073709551616', beyond, beyond],
+    ['-9223372036854775808', -most, wrong],
+    ['-9223372036854775809', beyond, wrong],
+  ])('%s, with a sign and without', (text, signed, unsigned) => {
+    expect([outcome(() => parse('quota-backend-bytes', text)), outcome(() => parse('max-wals', text))]).toEqual([signed, unsigned]);
+  });
+
+  it.each([
+    ['4294967295', 4294967295],
+    ['4294967296', 'refused: strconv.ParseUint: parsing "4294967296": value out of range'],
+    ['x', 'refused: strconv.ParseUint: parsing "x": invalid syntax'],
+  ])('of 32 bits: %s', (text, expected) => expect(outcome(() => parse('max-concurrent-streams', text))).toBe(expected));
+
+  it('is no truth, which has words of its own', () => {
+    expect(['1', 't', 'T', 'true', 'TRUE', 'True'].map(readBool)).toEqual(Array(6).fill(true));
+    expect(['0', 'f', 'F', 'false', 'FALSE', 'False'].map(readBool)).toEqual(Array(6).fill(false));
+    expect(['', 'yes', 'tRUE', '2'].map(readBool)).toEqual(Array(4).fill(undefined));
+  });
+});
+
+describe('a list', () => {
+  it('of URLs is sorted, and without text the default', () => {
+    expect(parseUrls(' http://b:2 ,https://a:1,unix:///x/y,http://[::1]:3')).toEqual([
+      'http://[::1]:3',
+      'http://b:2',
+      'https://a:1',
+      'unix:///x/y',
+    ]);
+    expect([parse('listen-client-urls', ''), parse('listen-metrics-urls', ''), parse('cors', '*')]).toEqual([
+      ['http://localhost:2379'],
+      [],
+      ['*'],
+    ]);
+  });
+
+  it.each([
+    ['127.0.0.1:1', 'parse "127.0.0.1:1": first path segment in URL cannot contain colon'],
+    ['localhost:1', 'URL scheme must be http, https, unix, or unixs: localhost:1'],
+    ['/a:b', 'URL scheme must be http, https, unix, or unixs: /a:b'],
+    ['ftp://a:1', 'URL scheme must be http, https, unix, or unixs: ftp://a:1'],
+    ['http://a:b', 'parse "http://a:b": invalid port ":b" after host'],
+    ['http://[::1]:b', 'parse "http://[::1]:b": invalid port ":b" after host'],
+    ['http://a:', 'URL address does not have the form "host:port": http://a:'],
+    ['http://a:1/', 'URL must not contain a path: http://a:1/'],
+  ])('of URLs has no %s', (text, message) => expect(() => parseUrls(`http://a:1,${text}`)).toThrow(message));
+
+  it('of origins may leave out the port that goes with the scheme, as browsers do', () => {
+    const cors = flagTable.find((flag) => flag.name === 'cors') as FlagDef;
+    expect(parseFlagValue(cors, 'https://ui.example,http://[::1],http://a:8080')).toEqual([
+      'http://[::1]',
+      'http://a:8080',
+      'https://ui.example',
+    ]);
+    expect(() => parseFlagValue(cors, 'https://ui.example/path')).toThrow('URL address does not have the form');
+    expect(() => parseFlagValue(cors, 'ui.example')).toThrow('URL scheme must be http');
+  });
+
+  it('of texts may be empty; one output without a name is kept, so that it can be refused', () => {
+    expect([parse('host-whitelist', ''), parse('host-whitelist', 'a,b'), parse('log-outputs', '')]).toEqual([[], ['a', 'b'], ['']]);
+  });
+});
+
+it.each([
+  ['http://m%c3%bc:1', undefined],
+  ['http://[fe80::1%25eth0]:1', undefined],
+  ['http://m%41:1', '"%41"'],
+  ['http://%8g:1', '"%8g"'],
+  ['http://a:1, https://m%7f:1', '"%7f"'],
+])('what is advertised has escapes that others can read: %s', (text, bad) => {
+  const found = outcome(() => parse('advertise-client-urls', text));
+  if (bad === undefined) expect(found).toEqual([text]);
+  else expect(found).toBe(`refused: parse ${JSON.stringify(text.split(', ').at(-1))}: invalid URL escape ${bad}`);
+  // Nobody else has to read where a member listens.
+  expect(String(outcome(() => parse('listen-client-urls', text)))).not.toContain('escape');
+});
+
+it.each([
+  ['', []],
+  [
+    'AllAlpha=true, AllBeta = f',
+    [
+      ['AllAlpha', true],
+      ['AllBeta', false],
+    ],
+  ],
+  ['=true', 'refused: unrecognized feature gate: '],
+  ['AllBeta', 'refused: missing bool value for AllBeta'],
+  ['AllBeta=x', 'refused: invalid value of AllBeta=x, err: strconv.ParseBool: parsing "x": invalid syntax'],
+])('gates: %s', (text, expected) => {
+  const found = outcome(() => parse('feature-gates', text));
+  expect(found instanceof Map ? [...(found as Map<string, boolean>)] : found).toEqual(expected);
+});
+
+describe('how much auto-compaction keeps', () => {
+  it.each<[string, unknown, unknown]>([
+    ['', 0, 0],
+    ['0', 0, 0],
+    ['2', 7_200_000, 2],
+    ['90s', 90_000, 90e9],
+    ['9223372036854775807', Number('9223372036854775807') * 3_600_000, Number('9223372036854775807')],
+    ...(
+      [
+        ['9223372036854775808', 'missing unit in duration "9223372036854775808"'],
+        ['99999999999999999999', 'missing unit in duration "99999999999999999999"'],
+        ['1.5', 'missing unit in duration "1.5"'],
+        ['2d', 'unknown unit "d" in duration "2d"'],
+        ['1h.', 'invalid duration "1h."'],
+        ['x', 'invalid duration "x"'],
+      ] as const
+    ).map(([text, why]): [string, unknown, unknown] => [text, `refused: time: ${why}`, `refused: time: ${why}`]),
+  ])('%s, in hours and in revisions', (text, periodic, revision) => {
+    expect([outcome(() => parseRetention('periodic', text)), outcome(() => parseRetention('revision', text))]).toEqual([
+      periodic,
+      revision,
+    ]);
+  });
+});
+
+it('a value is told as the text that gives it', () => {
+  const texts = [parse('feature-gates', 'AllAlpha=true,AllBeta=false'), parse('host-whitelist', 'a,b'), 7, true, 'x'].map(flagText);
+  expect(texts).toEqual(['AllAlpha=true,AllBeta=false', 'a,b', '7', 'true', 'x']);
+});

@@ -1,0 +1,37 @@
+import { expect, it } from 'vitest';
+import { buildConfig } from '../../../../src/server/config/build-config.ts';
+import { joinAddress } from '../../../../src/server/config/join.ts';
+import { readOptions } from '../../../../src/server/config/options.ts';
+
+const built = (...argv: readonly string[]) =>
+  buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }), () => '10.0.0.4').config;
+
+it('takes hosts with and without port, and URLs', () => {
+  const hosts = 'm1,m2:1234,https://m3,http://10.0.0.1:99/,[::1],fe80::1,[::1]:7';
+  const { join, initialClusterState } = built('--join', hosts);
+  expect(join?.endpoints).toEqual(
+    ['m1:2379', 'm2:1234', 'https://m3:2379', 'http://10.0.0.1:99', '[::1]:2379', '[fe80::1]:2379', '[::1]:7'], //
+  );
+  expect(initialClusterState).toBe('existing');
+  expect(joinAddress('https://m3')).toEqual({ host: 'm3', port: 2379 });
+  expect(joinAddress('a b')).toBeUndefined();
+  for (const bad of ['a b', 'm1:x', 'ftp://m1', 'm1/path', 'm1,'])
+    expect(() => built('--join', bad), bad).toThrow(/^--join: .* is neither HOST/);
+});
+
+it('advertises where it listens, by the address of this machine for all interfaces', () => {
+  const listen = ['--listen-peer-urls', 'http://0.0.0.0:1,http://10.0.0.9:2', '--listen-client-urls', 'http://[::]:3'];
+  const joining = built('--join', 'm1', '--name', 'm4', ...listen);
+  expect(joining.initialAdvertisePeerUrls).toEqual(['http://10.0.0.4:1', 'http://10.0.0.9:2']);
+  expect(joining.advertiseClientUrls).toEqual(['http://10.0.0.4:3']);
+  expect(built('--join', 'm1', '--advertise-client-urls', 'http://m4:9', ...listen).advertiseClientUrls).toEqual(['http://m4:9']);
+});
+
+it('refuses what contradicts it', () => {
+  expect(() => built('--join', 'm1', '--initial-cluster', 'a=http://m1:1')).toThrow('leave out --initial-cluster');
+  expect(() => built('--join', 'm1', '--force-new-cluster')).toThrow('leave out --join for this start');
+  expect(() => built('--join', 'm1', '--initial-cluster-state', 'new')).toThrow('leave out --initial-cluster-state');
+  expect(() => built('--join', 'm1', '--join-user', 'root:secret')).toThrow('--join-user is a name alone');
+  expect(() => built('--join-user', 'root')).toThrow('which is not given');
+  expect(built('--join', 'm1', '--initial-cluster-state', 'existing').join?.user).toBe('');
+});

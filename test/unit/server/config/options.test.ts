@@ -1,0 +1,153 @@
+// Where a value comes from: the command line, else the environment; or a file alone.
+import { describe, expect, it } from 'vitest';
+import { ConfigError } from '../../../../src/server/config/config-error.ts';
+import { type Options, readOptions } from '../../../../src/server/config/options.ts';
+
+interface Given {
+  readonly argv?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  /** What the file holds, as plain values. */
+  readonly file?: unknown;
+}
+
+const asked: string[] = [];
+const read = ({ argv = [], env = {}, file }: Given): Options =>
+  readOptions({ argv, env, readFile: (path) => (asked.push(path), ''), parseYaml: () => file });
+const warnings = (given: Given): unknown[] =>
+  read(given)
+    .remarks.filter((r) => r.level === 'warn')
+    .map((r) => Object.values(r.fields)[0]);
+
+describe('a config file', () => {
+  it('is named by the flag, else by the environment; an empty name is none', () => {
+    const file = { name: 'file' };
+    for (const [given, paths, name] of [
+      [{ env: { ETCD_CONFIG_FILE: 'e' } }, ['e'], 'file'],
+      [{ env: { ETCD_CONFIG_FILE: 'e' }, argv: ['--config-file=f'] }, ['f'], 'file'],
+      [{ env: { ETCD_CONFIG_FILE: '' } }, [], 'default'],
+      [{ env: { ETCD_CONFIG_FILE: 'e' }, argv: ['--config-file='] }, [], 'default'],
+    ] as const) {
+      asked.length = 0;
+      const options = read({ ...given, file });
+      expect([asked, options.configFile, options.values.get('name')]).toEqual([paths, paths[0], name]);
+    }
+  });
+
+  it('may be empty, and must be a mapping', () => {
+    for (const file of [null, undefined, {}]) expect(read({ argv: ['--config-file=f'], file }).given.size).toBe(0);
+    for (const [file, type] of [
+      [[], 'array'],
+      ['x', 'string'],
+      [true, 'bool'],
+    ] as const)
+      expect(() => read({ argv: ['--config-file=f'], file })).toThrow(`cannot unmarshal ${type} into Go value of type embed.configYAML`);
+  });
+
+  it('leaves values that are null at their defaults', () => {
+    const file = { name: null, 'client-transport-security': null };
+    expect(read({ argv: ['--config-file=f'], file }).given.size).toBe(0);
+  });
+
+  it('names keys that mean nothing, and no other', () => {
+    const file = {
+      name: 'm',
+      'Client-Transport-Security': { 'Cert-File': 'c', 'client-crl-file': 'x', 'trusted-ca': 'y' },
+      PeerTLSInfo: { CRLFile: 'z' },
+      'enable-v2': true,
+    };
+    const options = read({ argv: ['--config-file=f'], file });
+    expect(warnings({ argv: ['--config-file=f'], file })).toEqual([
+      'Client-Transport-Security.client-crl-file',
+      'Client-Transport-Security.trusted-ca',
+      'enable-v2',
+    ]);
+    expect([options.values.get('cert-file'), options.values.get('peer-crl-file')]).toEqual(['c', 'z']);
+  });
+
+  // The JSON tags of `Config`, `configJSON`, `securityConfig`, `SocketOpts`, `DiscoveryConfig` and `ConfigSpec` in etcd 3.7 that no flag has.
+  it.each([
+    ['client-transport-security.allowed-cn', ['root'], 'client-cert-allowed-cn'],
+    ['client-transport-security.skip-client-san-verification', true, 'client-skip-client-san-verification'],
+    ['discovery-config.client.secure.server-name', 'registry', 'discovery-server-name'],
+    ['discovery-config.client.auth.token', 't', 'discovery-auth-token'],
+    ['discovery-config.client.max-request-bytes', 5, 'discovery-max-request-bytes'],
+    ['discovery-config.client.max-recv-bytes', 6, 'discovery-max-recv-bytes'],
+    ['grpc-additional-server-options', [], 'grpc-additional-server-options'],
+  ])('has %s, for which there is no flag', (key, value, name) => {
+    const file = key.split('.').reduceRight<unknown>((inner, part) => ({ [part]: inner }), value);
+    expect(read({ argv: ['--config-file=f'], file }).values.get(name)).toEqual(value);
+    expect(warnings({ argv: ['--config-file=f'], file })).toEqual([]);
+    expect(() => read({ argv: [`--${name}=x`] })).toThrow(`flag provided but not defined: -${name}`);
+  });
+
+  it.each([
+    [{ 'pre-vote': 'yes' }, 'cannot unmarshal string into Go struct field configYAML.Config.pre-vote of type bool'],
+    [{ 'max-request-bytes': -1 }, 'cannot unmarshal number -1 into Go struct field configYAML.Config.max-request-bytes of type uint'],
+    [{ 'max-learners': 1.5 }, 'cannot unmarshal number 1.5 into Go struct field configYAML.Config.max-learners of type int'],
+    [{ 'log-outputs': [1] }, 'cannot unmarshal number into Go struct field configYAML.Config.log-outputs of type string'],
+    [{ 'listen-peer-urls': 'x' }, 'unexpected error setting up listen-peer-urls: '],
+    [
+      { 'client-transport-security': 'x' },
+      'cannot unmarshal string into Go struct field configYAML.configJSON.client-transport-security of type embed.securityConfig',
+    ],
+    [
+      { 'socket-options': ['x'] },
+      'cannot unmarshal array into Go struct field configYAML.Config.socket-options of type transport.SocketOpts',
+    ],
+    [
+      { 'client-transport-security': { 'allowed-cn': 'root' } },
+      'cannot unmarshal string into Go struct field securityConfig.configJSON.client-transport-security.allowed-cn of type []string',
+    ],
+    [
+      { 'discovery-config': { client: { secure: 'x' } } },
+      'cannot unmarshal string into Go struct field ConfigSpec.Config.discovery-config.client.secure of type clientv3.SecureConfig',
+    ],
+    [
+      { 'grpc-additional-server-options': ['x'] },
+      'cannot unmarshal string into Go struct field configYAML.Config.grpc-additional-server-options of type grpc.ServerOption',
+    ],
+  ])('refuses %j', (file, message) => {
+    expect(() => read({ argv: ['--config-file=f'], file })).toThrow(message);
+  });
+
+  it('takes negative numbers where the flag does, and the largest that is exact for larger ones', () => {
+    const { values } = read({ argv: ['--config-file=f'], file: { 'quota-backend-bytes': -1, 'snapshot-count': 2 ** 63 } });
+    expect([values.get('quota-backend-bytes'), values.get('snapshot-count')]).toEqual([-1, Number.MAX_SAFE_INTEGER]);
+  });
+});
+
+describe('the command line', () => {
+  it.each([
+    [['--name=a', 'x'], '"x" is not a valid flag'],
+    [['--name=a', '--', 'x'], '"x" is not a valid flag'],
+    [['-', '--name=a'], '"-" is not a valid flag'],
+    [['--=a'], 'bad flag syntax: --=a'],
+  ])('%j is refused', (argv, message) => {
+    expect(() => read({ argv })).toThrow(new ConfigError('verify', message).message);
+  });
+
+  it('may end with two dashes, and repeats count from the last', () => {
+    expect(read({ argv: ['--name=a', '--name', 'b', '--'] }).values.get('name')).toBe('b');
+  });
+
+  it('that asks for help or the version is read no further', () => {
+    asked.length = 0;
+    for (const flag of ['--help', '-h', '--version'])
+      expect(read({ argv: [flag, 'x'], env: { ETCD_CONFIG_FILE: 'e', ETCD_NAME: 'a' } }).values.get('name')).toBe('default');
+    expect(asked).toEqual([]);
+  });
+});
+
+describe('the environment', () => {
+  it('names what it does not know, and nothing that is another program’s', () => {
+    const others = { ETCD_UNSUPPORTED_ARCH: 'arm', ETCD_VERIFY: 'all', ETCDCTL_API: '3', HOME: '/', ETCD_EMPTY: '' };
+    expect(warnings({ env: { ...others, ETCD_NAMEX: 'x', ETCD_VERSION: '3' } })).toEqual(['ETCD_VERSION', 'ETCD_NAMEX=x']);
+  });
+
+  it('keeps passwords out of what is told of it', () => {
+    const { remarks, values } = read({ env: { ETCD_DISCOVERY_PASSWORD: 'very-secret', ETCD_NAME: 'a' } });
+    expect([values.get('discovery-password'), values.get('name')]).toEqual(['very-secret', 'a']);
+    expect(JSON.stringify(remarks)).not.toContain('very-secret');
+    expect(JSON.stringify(remarks)).toContain('"variable-value":"a"');
+  });
+});

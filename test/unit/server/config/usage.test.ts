@@ -1,0 +1,53 @@
+// What --help and --version say, under either name of the program.
+import { expect, it } from 'vitest';
+import { release, serverVersion } from '../../../../src/base/version.ts';
+import { featureGates, flagTable } from '../../../../src/server/config/flag-table.ts';
+import { helpText, usageText, versionText } from '../../../../src/server/config/usage.ts';
+
+it('the program goes by the name it was called with', () => {
+  const commands = (program: string): string[] => usageText(program).match(/^ {2}\S.*$/gm) ?? [];
+  expect(commands('etcd')).toEqual([
+    '  etcd [flags]',
+    '  etcd --version',
+    '  etcd -h | --help',
+    '  etcd --config-file',
+    '  etcd --check-config [flags]',
+    '  etcd gateway',
+    '  etcd grpc-proxy',
+  ]);
+  expect(commands('tsetcd server').slice(-2)).toEqual(['  tsetcd gateway', '  tsetcd grpc-proxy']);
+});
+
+it('the help begins with three examples, which the flags of a member can say', () => {
+  const [first, ...lines] = helpText('tsetcd server').split('\n\nUsage:')[0]?.split('\n') ?? [];
+  expect(first).toBe('Examples:');
+  const examples = lines.filter((line) => line.startsWith('  tsetcd server'));
+  expect(examples).toHaveLength(3);
+  const names = new Set(flagTable.map((flag) => `--${flag.name}`));
+  for (const flag of examples.join(' ').match(/--[a-z-]+/g) ?? []) expect(names).toContain(flag);
+});
+
+it('flags stand under their sections, each once, with their defaults', () => {
+  const lines = helpText('etcd').split('\n');
+  const shown = flagTable.filter((flag) => flag.kind !== 'ignored' && flag.section !== 'Meta');
+  const titles = [...new Set(shown.map((flag) => `${flag.section}:`))];
+  expect(lines.filter((line) => titles.includes(line))).toEqual(titles);
+  expect(lines.filter((line) => /^ {2}--\S+ '/.test(line))).toEqual(
+    shown.map((flag) => `  --${flag.name} '${flag.name === 'data-dir' ? '${name}.etcd' : flag.value}'`),
+  );
+  for (const title of titles) expect(lines[lines.indexOf(title) - 1]).toBe('');
+  expect(lines.filter((line) => line.endsWith('(refused when set)'))).toHaveLength(
+    shown.filter((flag) => flag.reason !== undefined).length,
+  );
+  const at = lines.findIndex((line) => line.startsWith('  --feature-gates'));
+  expect(lines.slice(at + 2, at + 2 + featureGates.length)).toEqual(
+    featureGates.map((gate) => `    ${gate.name}=true|false (${gate.stage} - default=${gate.value})`),
+  );
+  expect(lines.filter((line) => line.includes('=true|false ('))).toHaveLength(featureGates.length);
+});
+
+it('the version has etcd’s four lines', () => {
+  expect(versionText({ runtime: 'node v22', os: 'linux', arch: 'amd64' })).toBe(
+    `etcd Version: ${serverVersion}\nGit SHA: tsetcd ${release}\nGo Version: node v22\nGo OS/Arch: linux/amd64\n`,
+  );
+});

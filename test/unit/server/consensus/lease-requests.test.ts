@@ -1,0 +1,315 @@
+// Who answers for a lease's time: the leader that is sure to be one, here or elsewhere, and nobody when there is none.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { ApplyResult, Completion } from '../../../../src/api/proposal.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { setFailpoints } from '../../../../src/base/failpoint.ts';
+import { StateType } from '../../../../src/raft/machine.ts';
+import type { LeaseInfo } from '../../../../src/server/consensus/facade.ts';
+import { Leadership } from '../../../../src/server/consensus/leadership.ts';
+import { LeaseRequests, type LeaseRequestsOptions } from '../../../../src/server/consensus/lease-requests.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+const applied: ApplyResult = { error: undefined, rev: 1, body: [], whenCompacted: undefined };
+type Answer = (error: Status | undefined, value: unknown) => void;
+
+let clock: ManualClock;
+let leadership: Leadership;
+let lease: { id: bigint; ttl: number; remainingTtl: number; isCheckpointComing?: boolean } | undefined;
+let ended: boolean;
+let settled: (() => void)[];
+let isPrimary: boolean;
+let loop: { applied: number; lastTickMs: number };
+let raft: { commit: number; term: number };
+let quorum: ((error: Status | undefined) => void)[];
+let proposed: { readonly request: unknown; readonly completion: Completion; readonly term: number }[];
+/** Questions to other members. */
+let asked: { readonly lead: bigint; readonly answer: Answer }[];
+let answers: unknown[];
+let remaining: number | undefined;
+/** Of the lease, sorted. */
+let keys: Buffer[];
+let requests: LeaseRequests;
+
+afterEach(() => setFailpoints(undefined));
+
+beforeEach(() => {
+  clock = new ManualClock();
+  leadership = new Leadership(clock, 1000);
+  leadership.update({ lead: 1n, state: StateType.Leader });
+  lease = { id: 7n, ttl: 60, remainingTtl: 0 };
+  [ended, isPrimary, remaining] = [false, true, 33];
+  loop = { applied: 10, lastTickMs: 0 };
+  raft = { commit: 10, term: 4 };
+  [settled, quorum, proposed, asked, answers] = [[], [], [], [], []];
+  keys = [Buffer.from('k')];
+  const ask = (lead: bigint, ...rest: unknown[]): void => void asked.push({ lead, answer: rest.at(-1) as Answer });
+  requests = new LeaseRequests({
+    config: { heartbeatMs: 100, electionMs: 1000 },
+    memberId: 1n,
+    clock,
+    raft,
+    lessor: {
+      get isPrimary() {
+        return isPrimary;
+      },
+      isEnded: () => ended,
+      whenSettled: (_id: bigint, fn: () => void) => settled.push(fn),
+      lookup: (id: bigint) => (id === lease?.id ? lease : undefined),
+      renew: (id: bigint) => (id === lease?.id ? lease.ttl : undefined),
+      remaining: () => remaining,
+    },
+    proposals: {
+      propose: (request: unknown, _auth: undefined, completion: Completion, term: number) => proposed.push({ request, completion, term }),
+    },
+    reads: { read: (done: (error: Status | undefined) => void) => quorum.push(done) },
+    leadership,
+    transport: { renewLease: ask, leaseTimeToLive: ask },
+    timeoutMs: 7000,
+    loop: () => loop,
+    backend: () => ({
+      leaseKeys: (_id: bigint, max: number, from: Uint8Array) => keys.filter((key) => Buffer.compare(key, from) >= 0).slice(0, max),
+    }),
+  } as unknown as LeaseRequestsOptions);
+});
+
+const renew = (id = 7n): void => requests.renew(id, (error, ttl) => answers.push(error ?? ttl));
+const timeToLive = (id: bigint, withKeys: boolean): void =>
+  requests.timeToLive(id, withKeys, (error: Status | undefined, info: LeaseInfo | undefined) => answers.push(error ?? info));
+const runFor = (ms: number): void => {
+  const end = clock.now + ms;
+  while (clock.turn(end - clock.now));
+  clock.now = end;
+};
+
+describe('a leader', () => {
+  it('lists very many keys of a lease over several turns, and stops with the member', () => {
+    keys = Array.from({ length: 1000 }, (_, i) => Buffer.from(String(i).padStart(4, '0')));
+    const { mono } = clock;
+    // Each look at the clock is a millisecond later.
+    clock.mono = () => ++clock.now;
+    for (let i = 0; i < 2; i++) timeToLive(7n, true);
+    clock.turn(0);
+    expect(answers).toEqual([]);
+    while (answers.length === 0 && clock.turn(0));
+    expect(answers).toEqual([{ ttl: 33, grantedTtl: 60, keys }]);
+    requests.stop();
+    while (clock.turn(0));
+    expect(answers[1]).toBe(errors.stopped);
+    clock.mono = mono;
+  });
+
+  it('answers at once', () => {
+    renew();
+    renew(8n);
+    timeToLive(7n, true);
+    timeToLive(7n, false);
+    timeToLive(8n, true);
+    expect(answers).toEqual([
+      60,
+      errors.leaseNotFound,
+      { ttl: 33, grantedTtl: 60, keys: [Buffer.from('k')] },
+      { ttl: 33, grantedTtl: 60, keys: [] },
+      { ttl: -1, grantedTtl: 0, keys: [] },
+    ]);
+    expect([requests.renewals, proposed]).toEqual([1, []]);
+    requests.renew(8n, (_, ttl) => answers.push(ttl));
+    remaining = undefined;
+    timeToLive(7n, false);
+    expect(answers.slice(5)).toEqual([0, { ttl: 0, grantedTtl: 60, keys: [] }]);
+  });
+
+  it('can be held up before it renews a lease that there is', () => {
+    const held: [string, () => void][] = [];
+    setFailpoints({ hit: () => undefined, pass: (name, next) => held.push([name, () => next(undefined)]) });
+    renew(8n);
+    expect([answers, held]).toEqual([[errors.leaseNotFound], []]);
+    renew();
+    renew();
+    expect(held.map(([name]) => name)).toEqual(['beforeCheckpointInLeaseRenew', 'beforeCheckpointInLeaseRenew']);
+    held[0]?.[1]();
+    // It was revoked meanwhile.
+    lease = undefined;
+    held[1]?.[1]();
+    expect(answers).toEqual([errors.leaseNotFound, 60, errors.leaseNotFound]);
+  });
+
+  it('asks the others when it was away, until they have confirmed it', () => {
+    requests.doubt();
+    renew();
+    expect([quorum.length, answers]).toEqual([1, []]);
+    quorum.shift()?.(errors.timeout);
+    renew();
+    expect(quorum).toHaveLength(1);
+    quorum.shift()?.(undefined);
+    // Now it is sure again.
+    renew();
+    expect([answers, quorum]).toEqual([[errors.timeout, 60, 60], []]);
+    requests.doubt();
+    timeToLive(7n, false);
+    quorum.shift()?.(errors.timeout);
+    expect(answers.at(-1)).toBe(errors.timeout);
+  });
+
+  it('asks the others when its raft has not ticked for three heartbeats', () => {
+    clock.now = 299;
+    renew();
+    clock.now = 300;
+    renew();
+    expect([answers, quorum.length]).toEqual([[60], 1]);
+  });
+
+  it('has first applied what was committed when it was asked', () => {
+    raft.commit = 12;
+    renew();
+    requests.appliedTo(11);
+    expect(answers).toEqual([]);
+    requests.appliedTo(12);
+    expect(answers).toEqual([60]);
+    // The time that it had is no longer counted.
+    expect(clock.turn()).toBe(false);
+    clock.now = 2000;
+    requests.appliedTo(13);
+    expect(answers).toEqual([60]);
+    loop.lastTickMs = clock.now;
+    renew();
+    runFor(1000);
+    expect(answers).toEqual([60, errors.timeoutWaitAppliedIndex]);
+    requests.appliedTo(12);
+    expect(answers).toHaveLength(2);
+  });
+
+  it('lets the revoke of an ended lease come first', () => {
+    ended = true;
+    renew();
+    expect(answers).toEqual([]);
+    [ended, lease] = [false, undefined];
+    settled.shift()?.();
+    expect(answers).toEqual([errors.leaseNotFound]);
+  });
+
+  it.each([
+    ['has a checkpoint forgotten before it renews', { remainingTtl: 1 }],
+    ['does so with one that is still on its way', { remainingTtl: 0, isCheckpointComing: true }],
+  ])('%s', (_, told) => {
+    lease = { id: 7n, ttl: 60, ...told };
+    renew();
+    expect([answers, proposed]).toMatchObject([
+      [],
+      [{ request: { leaseCheckpoint: { checkpoints: [{ ID: 7n, remainingTTL: 0 }] } }, term: 4 }],
+    ]);
+    proposed.shift()?.completion.complete(undefined, applied);
+    expect(answers).toEqual([60]);
+    for (const failed of [errors.timeout, undefined]) {
+      renew();
+      proposed.shift()?.completion.complete(failed, { ...applied, error: errors.leaseNotFound });
+    }
+    expect(answers).toEqual([60, errors.timeout, errors.leaseNotFound]);
+    expect(requests.renewals).toBe(1);
+  });
+
+  it('that has not taken its leases over yet, or leads no more, is asked again', () => {
+    isPrimary = false;
+    renew();
+    expect(answers).toEqual([]);
+    isPrimary = true;
+    runFor(49);
+    expect(answers).toEqual([]);
+    runFor(1);
+    expect(answers).toEqual([60]);
+    raft.commit = 12;
+    renew();
+    leadership.update({ lead: 2n, state: StateType.Follower });
+    requests.appliedTo(12);
+    runFor(50);
+    expect(asked.map((a) => a.lead)).toEqual([2n]);
+  });
+});
+
+describe('a follower', () => {
+  beforeEach(() => leadership.update({ lead: 2n, state: StateType.Follower }));
+
+  it('asks the leader, again while it gets no answer', () => {
+    renew();
+    timeToLive(7n, true);
+    expect(asked.map((a) => a.lead)).toEqual([2n, 2n]);
+    asked.shift()?.answer(errors.timeout, 0);
+    asked.shift()?.answer(undefined, 'info');
+    expect(answers).toEqual(['info']);
+    runFor(50);
+    asked.shift()?.answer(undefined, 60);
+    renew();
+    asked.shift()?.answer(errors.leaseNotFound, 0);
+    expect(answers).toEqual(['info', 60, errors.leaseNotFound]);
+  });
+
+  it('gives up when the request’s time is over', () => {
+    renew();
+    while (answers.length === 0) {
+      asked.shift()?.answer(errors.notLeader, 0);
+      runFor(50);
+    }
+    expect([answers, clock.now]).toEqual([[errors.timeout], 7000]);
+    renew();
+    runFor(6949);
+    asked.shift()?.answer(errors.notLeader, 0);
+    runFor(50);
+    // A millisecond is left.
+    expect(asked).toHaveLength(1);
+  });
+
+  it('answers by itself when it is elected meanwhile', () => {
+    leadership.update({ lead: 0n, state: StateType.Candidate });
+    renew();
+    leadership.update({ lead: 1n, state: StateType.Leader });
+    runFor(0);
+    expect([answers, asked]).toEqual([[60], []]);
+  });
+
+  it('waits one election timeout for a leader', () => {
+    leadership.update({ lead: 0n, state: StateType.Follower });
+    renew();
+    runFor(999);
+    expect(answers).toEqual([]);
+    runFor(1);
+    expect(answers).toEqual([errors.noLeader]);
+  });
+});
+
+it('a stop answers all', () => {
+  raft.commit = 12;
+  renew();
+  requests.stop();
+  renew();
+  expect(answers).toEqual([errors.stopped, errors.stopped]);
+});
+
+it('one that waits for a leader is told of the stop, not that there is none', () => {
+  leadership.update({ lead: 0n, state: StateType.Follower });
+  renew();
+  timeToLive(7n, false);
+  requests.stop();
+  leadership.stop();
+  expect(answers).toEqual([errors.stopped, errors.stopped]);
+});
+
+it('one that waits for a leader has no longer than its own time', () => {
+  leadership.update({ lead: 2n, state: StateType.Follower });
+  renew();
+  runFor(6500);
+  leadership.update({ lead: 0n, state: StateType.Follower });
+  asked.shift()?.answer(errors.noLeader, 0);
+  // Asked again after 50 ms, it has 450 left.
+  runFor(499);
+  expect(answers).toEqual([]);
+  runFor(1);
+  expect([answers, clock.now]).toEqual([[errors.noLeader], 7000]);
+});
+
+it('a renewal that waited for a revoke goes to the next leader, who has not made it', () => {
+  ended = true;
+  renew();
+  leadership.update({ lead: 2n, state: StateType.Follower });
+  settled.shift()?.();
+  asked.shift()?.answer(undefined, 44);
+  expect([answers, requests.renewals]).toEqual([[44], 0]);
+});

@@ -1,0 +1,685 @@
+// What a member turns away, whom it hands its leadership to, and when it goes: its own choices, on a raft that says what the test wants.
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { type RaftMachine, StateType } from '../../../../src/raft/machine.ts';
+import { type ConfChange, type ConfState, type Entry, MessageType, type Snapshot } from '../../../../src/raft/types.ts';
+import { Member, type MemberOptions } from '../../../../src/server/consensus/member.ts';
+import type { Backend } from '../../../../src/store/backend.ts';
+import { entries, message } from '../../raft/support.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+const electionMs = 1000;
+let clock: ManualClock;
+let raft: { commit: number; lastIndex: number; term: number; state: StateType; lead: bigint };
+let transferred: bigint[];
+let members: { id: bigint; isLearner: boolean; name: string; peerUrls: string[]; clientUrls: string[] }[];
+/** Since when others are connected. */
+let active: Map<bigint, number>;
+let lessor: string[];
+let removed: number;
+/** What transport, store and raft are told, in its order. */
+let calls: string[];
+/** Questions of reads to raft. */
+let rounds: Uint8Array[];
+/** Who waits for the store to be durable. */
+let commits: (() => void)[];
+/** A received snapshot is being put in the store's place. */
+let installing: ((backend: Backend) => void) | undefined;
+let confState: ConfState;
+let member: Member;
+
+function make(votersOnly = [1n, 2n, 3n]): void {
+  members = [...votersOnly, 9n].map((id) => ({ id, isLearner: id === 9n, name: `m${id}`, peerUrls: [`http://m${id}`], clientUrls: [] }));
+  confState = { voters: votersOnly, learners: [9n], votersOutgoing: [], learnersNext: [], autoLeave: false };
+  const machine = {
+    ...raft,
+    step: () => undefined,
+    hasReady: () => false,
+    propose: () => 'ok',
+    proposeBatch: () => 'ok',
+    tick: () => undefined,
+    readIndex: (context: Uint8Array) => rounds.push(context),
+    termAt: () => raft.term,
+    status: () => ({ confState, progress: new Map() }),
+    transferLeader: (to: bigint) => transferred.push(to),
+    applyConfChange: (change: ConfChange) => (calls.push(`raft ${change.type} ${change.nodeId}`), confState),
+    proposeConfChange: (change: ConfChange) => (calls.push(`propose ${change.type} ${change.nodeId}`), 'ok'),
+    campaign: () => calls.push('campaign'),
+  };
+  for (const key of Object.keys(raft)) Object.defineProperty(machine, key, { get: () => raft[key as keyof typeof raft] });
+  member = new Member({
+    config: {
+      name: 'a',
+      initialElectionTickAdvance: true,
+      initialCluster: { size: 3 },
+      advertiseClientUrls: [],
+      electionMs,
+      heartbeatMs: 100,
+      maxRequestBytes: 1 << 20,
+      priorityRequest: true,
+      strictReconfigCheck: false,
+      maxLearners: 1,
+      warningApplyMs: 100,
+    },
+    serverVersion: '3.7.1',
+    memberId: 1n,
+    clusterId: 9n,
+    clock,
+    random: {},
+    log: silentLog,
+    raft: machine as unknown as RaftMachine,
+    snapshotIndex: 0,
+    remotes: [{ id: 7n, peerUrls: ['http://m7'] }],
+    transport: {
+      versions: () => calls.push('versions'),
+      activeSince: (id: bigint) => active.get(id),
+      addPeer: (id: bigint, urls: string[]) => calls.push(`add ${id} ${urls.join()}`),
+      removePeer: (id: bigint) => calls.push(`remove ${id}`),
+      stop: () => calls.push('transport stops'),
+    },
+    backend: {
+      consistentIndex: 0,
+      consistentTerm: 0,
+      isBehind: false,
+      setConfState: () => undefined,
+      commit: (done: () => void) => commits.push(done),
+    },
+    applier: { begin: () => ({ error: undefined, rev: 2, body: [], whenCompacted: undefined }) },
+    installSnapshot: (_snapshot: Snapshot, done: (backend: Backend) => void) => (installing = done),
+    lessor: {
+      promote: (ms: number) => lessor.push(`promote ${ms}`),
+      demote: () => lessor.push('demote'),
+      isPrimary: true,
+      due: () => [],
+      isEnded: () => false,
+      lookup: (id: bigint) => (id === 7n ? { ttl: 60, remainingTtl: 0 } : undefined),
+      renew: () => 60,
+    },
+    cluster: {
+      members: () => members,
+      member: (id: bigint) => members.find((m) => m.id === id),
+      validate: () => undefined,
+      remove: (id: bigint) => (members = members.filter((m) => m.id !== id)),
+    },
+    onRemoved: () => removed++,
+  } as unknown as MemberOptions);
+}
+
+beforeEach(() => {
+  clock = new ManualClock();
+  raft = { commit: 0, lastIndex: 0, term: 4, state: StateType.Follower, lead: 0n };
+  [transferred, lessor, removed, active] = [[], [], 0, new Map()];
+  [calls, rounds, commits, installing] = [[], [], [], undefined];
+  make();
+});
+
+const runFor = (ms: number): void => {
+  const end = clock.now + ms;
+  while (clock.turn(end - clock.now));
+  clock.now = end;
+};
+const follow = (lead: bigint): void => {
+  raft.lead = lead;
+  raft.state = lead === 1n ? StateType.Leader : StateType.Follower;
+  member.softState({ lead, state: raft.state });
+};
+const propose = (request: object): Status | undefined => {
+  let refused: Status | undefined;
+  member.propose(request, undefined, { complete: (error) => (refused = error) });
+  return refused;
+};
+
+it('writes are turned away while 5000 committed entries wait; the end of a lease while 10,000 do', () => {
+  const put = { put: { key: Buffer.from('k') } };
+  const revoke = { leaseRevoke: { ID: 7n } };
+  const encoded = (): Status | undefined => {
+    let refused: Status | undefined;
+    member.proposeEncoded(4, new Uint8Array(0), undefined, { complete: (error) => (refused = error) });
+    return refused;
+  };
+  const busy = errors.tooManyRequestsUnknown;
+  for (const [commit, put1, revoke1] of [
+    [5000, undefined, undefined],
+    [5001, busy, undefined],
+    [10_000, busy, undefined],
+    [10_001, busy, busy],
+  ] as const) {
+    raft.commit = commit;
+    expect([propose(put), encoded(), propose(revoke)]).toEqual([put1, put1, revoke1]);
+  }
+  // Nothing of what was turned away is on its way.
+  expect(member.proposals.pending).toBe(3 + 1 + 1);
+  expect(member.proposals.failed).toBe(3 + 3 + 1);
+});
+
+it('writes are turned away as well while 256 MiB of committed entries wait; the end of a lease while 512 MiB do', () => {
+  let bytes = 0;
+  Object.defineProperty(member.loop, 'unappliedBytes', { get: () => bytes });
+  const refusedAt = (mebibytes: number, more: number): boolean[] => {
+    bytes = mebibytes * 2 ** 20 + more;
+    return [{ put: { key: Buffer.from('k') } }, { leaseRevoke: { ID: 7n } }].map((request) => propose(request) !== undefined);
+  };
+  expect([refusedAt(256, 0), refusedAt(256, 1), refusedAt(512, 0), refusedAt(512, 1)]).toEqual([
+    [false, false],
+    [true, false],
+    [true, false],
+    [true, true],
+  ]);
+});
+
+describe('an orderly stop hands leadership over', () => {
+  const handOver = (): { done: boolean } => {
+    const outcome = { done: false };
+    member.handOver(() => {
+      expect(outcome.done).toBe(false);
+      outcome.done = true;
+    });
+    return outcome;
+  };
+
+  it('to the voter that has been connected longest, and waits until it leads', () => {
+    follow(1n);
+    active = new Map([
+      [2n, 50],
+      [3n, 40],
+      [9n, 1],
+    ]);
+    const outcome = handOver();
+    expect([transferred, outcome.done]).toEqual([[3n], false]);
+    follow(3n);
+    runFor(50);
+    expect(outcome.done).toBe(true);
+  });
+
+  it('and does not wait for longer than an election takes', () => {
+    follow(1n);
+    active.set(2n, 5);
+    const outcome = handOver();
+    runFor(electionMs - 1);
+    expect(outcome.done).toBe(false);
+    runFor(1);
+    expect(outcome.done).toBe(true);
+    // The other takes over after all.
+    follow(2n);
+    runFor(50);
+  });
+
+  it('unless there is nothing to hand over, or nobody to take it', () => {
+    expect(handOver().done).toBe(true);
+    follow(1n);
+    // The others are away.
+    active.set(9n, 5);
+    expect(handOver().done).toBe(true);
+    make([1n]);
+    follow(1n);
+    active.set(2n, 5);
+    expect(handOver().done).toBe(true);
+    expect(transferred).toEqual([]);
+  });
+});
+
+it('a leader whose disk stalls hands over as well, if somebody is there', () => {
+  member.diskStalled(2000);
+  active.set(2n, 5);
+  member.diskStalled(2000);
+  expect(transferred).toEqual([2n]);
+});
+
+describe('leases end by this member', () => {
+  const first = (term: number): boolean => member.applyNormal({ Type: 0, Term: term, Index: 5, Data: new Uint8Array(0) }, Infinity);
+
+  it('from its first commit as a leader on, and no longer than it leads', () => {
+    follow(1n);
+    expect([first(3), lessor]).toEqual([true, []]);
+    first(4);
+    first(4);
+    expect(lessor).toEqual([`promote ${electionMs}`]);
+    follow(2n);
+    expect(lessor).toEqual([`promote ${electionMs}`, 'demote']);
+  });
+
+  it('not while another leads', () => {
+    follow(2n);
+    first(4);
+    expect(lessor).toEqual([]);
+  });
+});
+
+describe('a member that was removed', () => {
+  const remove = (): void => member.applyConfChange(removal(1n));
+
+  it('goes a second later', () => {
+    remove();
+    runFor(999);
+    expect(removed).toBe(0);
+    runFor(1);
+    expect(removed).toBe(1);
+  });
+
+  it('and led stays for five minutes, so that the others learn of it', () => {
+    follow(1n);
+    remove();
+    runFor(300_999);
+    expect(removed).toBe(0);
+    runFor(1);
+    expect(removed).toBe(1);
+  });
+
+  it('and is stopped meanwhile has gone already', () => {
+    remove();
+    member.stop();
+    runFor(1000);
+    expect(removed).toBe(0);
+  });
+});
+
+describe('a write that timed out says why', () => {
+  /** After the request's time, 5 s and two election timeouts. */
+  const outcomeAfter = (change: () => void): Status | undefined => {
+    let error: Status | undefined;
+    member.propose({ put: { key: Buffer.from('k') } }, undefined, { complete: (e) => (error = e) });
+    member.proposals.feed();
+    change();
+    clock.now += member.requestTimeoutMs;
+    member.proposals.expire();
+    return error;
+  };
+
+  it.each<[string, () => void, () => void, Status]>([
+    ['nobody led', () => undefined, () => undefined, errors.timeout],
+    ['the leader was connected all the time', () => (active.set(2n, 0), follow(2n)), () => undefined, errors.timeout],
+    ['the leader was away', () => follow(2n), () => undefined, errors.timeoutDueToConnectionLost],
+    ['the leader was away for a time', () => follow(2n), () => active.set(2n, clock.now + 1), errors.timeoutDueToConnectionLost],
+    ['this leader had no quorum', () => follow(1n), () => undefined, errors.timeoutDueToConnectionLost],
+  ])('%s', (_, before, during, expected) => {
+    before();
+    expect(outcomeAfter(during)).toBe(expected);
+  });
+
+  it.each([
+    ['a leader fell shortly after it came', 2 * electionMs - 1, errors.timeoutDueToLeaderFail],
+    ['this member was elected long after it came', 2 * electionMs, errors.timeoutDueToConnectionLost],
+    ['this member was elected as it came', 0, errors.timeoutDueToConnectionLost],
+  ])('%s', (_, ms, expected) => {
+    follow(2n);
+    const change = (): void => {
+      clock.now += ms;
+      follow(1n);
+    };
+    expect(outcomeAfter(change)).toBe(expected);
+  });
+
+  it('by the clock, five seconds and two election timeouts after it came', () => {
+    let error: Status | undefined;
+    member.start(() => undefined);
+    member.propose({ put: { key: Buffer.from('k') } }, undefined, { complete: (e) => (error = e) });
+    runFor(6999);
+    expect(error).toBeUndefined();
+    runFor(100);
+    expect(error).toBe(errors.timeout);
+  });
+
+  it('as a read does, and a stream that wants a leader', () => {
+    const told: unknown[] = [];
+    member.start(() => undefined);
+    member.onLeaderLost(() => told.push('lost'));
+    runFor(3 * electionMs);
+    expect(told).toEqual(['lost']);
+    member.linearizableRead((error) => told.push(error));
+    member.feed();
+    runFor(7100);
+    expect(told).toEqual(['lost', errors.timeout]);
+  });
+});
+
+describe('a member that starts', () => {
+  it('connects to all others, also to those that only the cluster it joins knows of', () => {
+    member.start(() => undefined);
+    expect(calls).toEqual(['add 7 http://m7', 'add 2 http://m2', 'add 3 http://m3', 'add 9 http://m9']);
+  });
+
+  it('publishes itself to the first leader, once, and is ready when that is done', () => {
+    let ready = 0;
+    const publish = vi.spyOn(member.duties, 'publish');
+    member.start(() => ready++);
+    expect(publish).not.toHaveBeenCalled();
+    for (const lead of [2n, 0n, 3n]) {
+      follow(lead);
+      runFor(0);
+    }
+    expect([publish.mock.calls.length, ready]).toEqual([1, 0]);
+    follow(1n);
+    runFor(0);
+    expect(calls.splice(0).filter((call) => call === 'versions')).toHaveLength(1);
+    publish.mock.calls[0]?.[0]();
+    expect(calls).toEqual(['versions']);
+    follow(2n);
+    expect([publish.mock.calls.length, ready]).toEqual([1, 1]);
+  });
+
+  it('looks at the versions of the others as soon as it leads', () => {
+    follow(2n);
+    runFor(0);
+    expect(calls).toEqual([]);
+    follow(1n);
+    runFor(0);
+    expect(calls).toEqual(['versions']);
+  });
+});
+
+describe('a linearizable read', () => {
+  let answers: (Status | undefined)[];
+  beforeEach(() => (answers = []));
+  const read = (): number => {
+    member.linearizableRead((error) => answers.push(error));
+    member.feed();
+    return rounds.length;
+  };
+
+  it('is answered at once by a leader that is the only voter', () => {
+    make([1n]);
+    follow(1n);
+    expect([read(), answers]).toEqual([0, [undefined]]);
+  });
+
+  it.each<[string, () => void]>([
+    ['has others', () => undefined],
+    ['is no voter', () => make([2n])],
+    ['is about to be the only voter', () => (make([1n]), member.confChangeInStore(removal(8n, { votersOutgoing: [1n, 2n] })))],
+    ['is held up', () => (make([1n]), Object.defineProperty(member.loop, 'held', { get: () => true }))],
+  ])('asks the others when the leader %s', (_, before) => {
+    before();
+    follow(1n);
+    expect([read(), answers]).toEqual([1, []]);
+  });
+
+  it('is told of another leader, and put again when the leader has committed first', () => {
+    follow(2n);
+    expect(read()).toBe(1);
+    member.applyNormal({ Type: 0, Term: 4, Index: 5, Data: new Uint8Array(0) }, Infinity);
+    expect([rounds.length, answers]).toEqual([2, []]);
+    follow(3n);
+    expect(answers).toEqual([errors.leaderChanged]);
+  });
+
+  it('waits until this member has applied what was committed', () => {
+    follow(2n);
+    read();
+    member.readStates([{ index: 5, context: rounds[0] as Uint8Array }]);
+    member.appliedTo(4);
+    expect(answers).toEqual([]);
+    member.appliedTo(5);
+    expect(answers).toEqual([undefined]);
+  });
+});
+
+describe('the renewal of a lease', () => {
+  let answers: unknown[];
+  const renew = (): void => member.renewLease(7n, (error, ttl) => answers.push(error ?? ttl));
+  beforeEach(() => (answers = []));
+
+  it('waits for what is committed, at most until the stop', () => {
+    follow(1n);
+    raft.commit = 12;
+    renew();
+    member.appliedTo(11);
+    expect(answers).toEqual([]);
+    member.appliedTo(12);
+    expect(answers).toEqual([60]);
+    renew();
+    member.stop();
+    expect(answers).toEqual([60, errors.stopped]);
+    member.stop();
+    expect(calls.filter((call) => call === 'transport stops')).toHaveLength(1);
+  });
+
+  it.each([
+    ['asks the others first', [1n, 2n], []],
+    ['that is alone is sure of itself', [1n], [60]],
+  ])('by a leader whose process was away %s', (_, voters, expected) => {
+    make(voters);
+    follow(1n);
+    member.suspended(5000);
+    renew();
+    expect(answers).toEqual(expected);
+  });
+});
+
+it('what a leader proposed is known by its id when another leads: that one may commit it', () => {
+  follow(1n);
+  const before = member.nextId();
+  propose({ put: { key: Buffer.from('k') } });
+  member.feed();
+  expect(member.proposals.has(before + 1n)).toBe(false);
+  follow(2n);
+  expect(member.proposals.has(before + 1n)).toBe(true);
+});
+
+const removal = (nodeId: bigint, conf: Partial<ConfState> = {}): Entry => {
+  confState = { ...confState, ...conf };
+  return { Type: 1, Term: 4, Index: 6, Data: ConfChangeCodec.encode({ id: 0n, type: 1, nodeId, context: new Uint8Array(0) }) };
+};
+
+describe('a change of the configuration', () => {
+  it('is durable before it is answered, once', () => {
+    member.applyConfChange(removal(3n));
+    const entry = removal(3n);
+    member.entryApplied(entry);
+    member.entryApplied(entry);
+    expect(commits).toHaveLength(1);
+  });
+
+  it.each([
+    ['applied', (entry: Entry) => member.applyConfChange(entry)],
+    ['found in a received store', (entry: Entry) => member.confChangeInStore(entry)],
+  ])('that leaves this member alone has it campaign: %s', (_, apply) => {
+    make([1n]);
+    members = members.filter((m) => m.id === 1n);
+    member.confChangeInStore(removal(8n, { voters: [1n, 2n] }));
+    member.start(() => undefined);
+    runFor(0);
+    expect(calls).not.toContain('campaign');
+    apply(removal(2n, { voters: [1n] }));
+    runFor(0);
+    expect(calls.filter((call) => /^(raft|campaign)/.test(call))).toEqual(['raft 1 8', 'raft 1 2', 'campaign']);
+  });
+});
+
+it('a received store brings its members: they are connected, those that are gone are not', () => {
+  let done = 0;
+  const backend = { consistentIndex: 9 } as unknown as Backend;
+  member.installSnapshot({ data: new Uint8Array(0), metadata: undefined }, () => done++);
+  expect([calls, done]).toEqual([[], 0]);
+  members = members.filter((m) => m.id !== 3n);
+  installing?.(backend);
+  expect(calls).toEqual(['remove 7', 'remove 3', 'add 2 http://m2', 'add 9 http://m9']);
+  expect([member.backend, done]).toEqual([backend, 1]);
+  const next = { consistentIndex: 10 } as unknown as Backend;
+  member.swapBackend(next);
+  expect(member.backend).toBe(next);
+});
+
+it.each<[string, (done: () => void) => void, string]>([
+  ['add', (done) => member.addMember(['http://n'], true, done), 'propose 3'],
+  ['remove', (done) => member.removeMember(3n, done), 'propose 1 3'],
+  ['update', (done) => member.updateMember(3n, ['http://n'], done), 'propose 2 3'],
+  ['promote', (done) => member.promoteMember(9n, done), 'propose 0 9'],
+  ['lead', (done) => member.moveLeader(3n, done), 'transfer 3'],
+])('a request to %s a member goes to raft', (_, ask, expected) => {
+  follow(1n);
+  ask(() => undefined);
+  expect([...calls, ...transferred.map((to) => `transfer ${to}`)].join()).toContain(expected);
+});
+
+it('publishes itself again after a received store, which may contain the entry that did so', () => {
+  const publish = vi.spyOn(member.duties, 'publish');
+  member.start(() => undefined);
+  follow(2n);
+  member.installSnapshot({ data: new Uint8Array(0), metadata: undefined }, () => undefined);
+  expect(publish).toHaveBeenCalledTimes(1);
+  installing?.({ consistentIndex: 9 } as unknown as Backend);
+  expect(publish).toHaveBeenCalledTimes(2);
+});
+
+it('tells those who want to know when it stops, and all that wait', () => {
+  const told: unknown[] = [];
+  member.onStop(() => told.push('stop'));
+  member.onStop(() => told.push('never'))();
+  propose({ put: { key: Buffer.from('k') } });
+  member.linearizableRead((error) => told.push(error));
+  member.stop();
+  expect([told, member.proposals.pending]).toEqual([['stop', errors.stopped], 0]);
+  member.onStop(() => told.push('late'));
+  expect(told.at(-1)).toBe('late');
+});
+
+it('counts late heartbeats and slow entries, and knows when it began the newest one', () => {
+  member.heartbeatLate(2n, 5);
+  member.slowApplies += 2;
+  member.sliceBegins(50);
+  clock.now = 70;
+  member.applyNormal({ Type: 0, Term: 4, Index: 5, Data: InternalRaftRequest.encode({ put: { key: Buffer.from('k') } }) }, Infinity);
+  expect([member.heartbeatFailures, member.slowApplies, member.applyBeganMs]).toEqual([1, 2, 50]);
+});
+
+it('tells of a lease that is gone', () => {
+  follow(1n);
+  let info: unknown;
+  member.leaseTimeToLive(8n, true, (_, found) => (info = found));
+  expect(info).toEqual({ ttl: -1, grantedTtl: 0, keys: [] });
+});
+
+it('is a learner when the members say so', () => {
+  expect(member.isLearner).toBe(false);
+  members = members.map((m) => ({ ...m, isLearner: true }));
+  expect(member.isLearner).toBe(true);
+  members = [];
+  expect(member.isLearner).toBe(false);
+});
+
+it('a member that has stopped has nothing left to do', () => {
+  // Of several, one that is started looks for the others; one that leads has leases and versions to see to.
+  member.start(() => undefined);
+  follow(1n);
+  runFor(100);
+  expect(clock.turn()).toBe(true);
+  member.stop();
+  while (clock.turn(0));
+  expect(clock.turn()).toBe(false);
+});
+
+it.each([
+  ['was cut off', 60_000, 0, true],
+  ['was paused, which the monotonic clock does not count', 0, 60_000, true],
+  ['heard from its leader all the time', 100, 0, false],
+])('a member that %s knows that what it applies then may be old', (_, passedMs, pausedMs, isLate) => {
+  let asleepMs = 0;
+  clock.wall = () => clock.now + asleepMs;
+  const hear = (commit: number): void => member.step(message(MessageType.MsgApp, 2, 1, { term: 4, commit }));
+  follow(2n);
+  raft.lastIndex = 20;
+  for (let i = 0; i < 20; i++) {
+    hear(0);
+    runFor(100);
+  }
+  runFor(passedMs);
+  asleepMs += pausedMs;
+  hear(20);
+  expect(member.isLate).toBe(isLate);
+});
+
+it('what a follower applies after a pause is old also before it hears its leader again', () => {
+  follow(2n);
+  raft.lastIndex = 20;
+  member.step(message(MessageType.MsgHeartbeat, 2, 1, { term: 4 }));
+  expect(member.isLate).toBe(false);
+  runFor(3000);
+  expect(member.isLate).toBe(true);
+  follow(1n);
+  expect(member.isLate).toBe(false);
+});
+
+it('what a heartbeat commits after a pause is old, too', () => {
+  const hear = (commit: number): void => member.step(message(MessageType.MsgHeartbeat, 2, 1, { term: 4, commit }));
+  follow(2n);
+  raft.lastIndex = 20;
+  member.step(message(MessageType.MsgApp, 2, 1, { term: 4 }));
+  for (let i = 0; i < 20; i++) {
+    hear(0);
+    runFor(100);
+  }
+  hear(19);
+  expect(member.isLate).toBe(false);
+  runFor(3000);
+  hear(20);
+  expect(member.isLate).toBe(true);
+});
+
+it('what is written some time after a pause is not old', () => {
+  const hear = (type: MessageType, commit: number): void => member.step(message(type, 2, 1, { term: 4, commit }));
+  follow(2n);
+  raft.lastIndex = 20;
+  hear(MessageType.MsgApp, 0);
+  for (const pauseMs of [3000, 0]) {
+    runFor(pauseMs);
+    for (let i = 0; i < 120; i++) {
+      hear(MessageType.MsgHeartbeat, 0);
+      runFor(100);
+    }
+  }
+  hear(MessageType.MsgApp, 20);
+  expect(member.isLate).toBe(false);
+});
+
+it('what waited in the connection while a member was paused may be old, too', () => {
+  const hear = (commit: number): void => member.step(message(MessageType.MsgApp, 2, 1, { term: 4, commit }));
+  follow(2n);
+  raft.lastIndex = 20;
+  for (let i = 0; i < 20; i++) {
+    hear(0);
+    runFor(100);
+  }
+  runFor(3000);
+  hear(0);
+  hear(20);
+  expect(member.isLate).toBe(true);
+});
+
+it.each([
+  [9, true],
+  [10, false],
+])('the entry after %i, which arrives when 10 are committed, may be old: %j', (index, isLate) => {
+  follow(2n);
+  raft.lastIndex = 20;
+  for (let i = 0; i < 20; i++) {
+    member.step(message(MessageType.MsgApp, 2, 1, { term: 4 }));
+    runFor(100);
+  }
+  member.step(message(MessageType.MsgApp, 2, 1, { term: 4, index, commit: 10, entries: entries(index + 1, 4) }));
+  expect(member.isLate).toBe(isLate);
+});
+
+it('what a disk has held up for an election timeout may be old', () => {
+  follow(2n);
+  raft.lastIndex = 20;
+  const late: boolean[] = [];
+  for (let i = 0; i < 31; i++) {
+    // From 2 s on, entries are committed that this member cannot apply yet.
+    if (i === 20) raft.commit = 20;
+    member.step(message(MessageType.MsgApp, 2, 1, { term: 4 }));
+    late.push(member.isLate);
+    runFor(100);
+  }
+  expect([late[24], late[30]]).toEqual([false, true]);
+});
+
+it('reads nothing old any more when another leader has replaced the end of its log by fewer entries', () => {
+  raft.lastIndex = 10;
+  make();
+  expect(member.isLate).toBe(true);
+  raft.lastIndex = 0;
+  expect(member.isLate).toBe(false);
+});

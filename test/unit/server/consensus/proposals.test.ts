@@ -1,0 +1,312 @@
+// Proposals over a change of leader: what this member proposed may be committed by the next leader, and its caller wants the answer.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import type { Span } from '../../../../src/base/trace.ts';
+import { type RaftMachine, StateType, type StepResult } from '../../../../src/raft/machine.ts';
+import type { ApplyResult } from '../../../../src/api/proposal.ts';
+import { onComplete, Proposals, requestField } from '../../../../src/server/consensus/proposals.ts';
+import type { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+
+const result: ApplyResult = { error: undefined, rev: 2, body: [], whenCompacted: undefined };
+let now: number;
+let raft: { state: StateType; lead: bigint; term: number };
+let log: Uint8Array[];
+let answers: (Status | ApplyResult | undefined)[];
+let proposals: Proposals;
+/** What raft says to a proposal; it takes none of a batch of which it refuses one. */
+let verdict: (data: Uint8Array) => StepResult;
+let wakes: number;
+/** What spans of sampled writes are told, with the size of the entry. */
+let spans: string[];
+
+beforeEach(() => {
+  [now, log, answers, wakes, spans] = [0, [], [], 0, []];
+  verdict = () => 'ok';
+  raft = { state: StateType.Leader, lead: 1n, term: 2 };
+  const take = (...data: Uint8Array[]): StepResult => {
+    const refused = data.map(verdict).find((result) => result !== 'ok');
+    if (refused === undefined) log.push(...data);
+    return refused ?? 'ok';
+  };
+  proposals = new Proposals({
+    raft: Object.assign(raft, { propose: take, proposeBatch: (data: Uint8Array[]) => take(...data) }) as unknown as RaftMachine,
+    ids: new RequestIds(1n, 0),
+    maxRequestBytes: 1 << 20,
+    timeoutMs: 7000,
+    mono: () => now,
+    wake: () => wakes++,
+    spans: {
+      proposed: (data: Uint8Array) => spans.push(`proposed ${data.length}`),
+      dropped: (data: Uint8Array) => spans.push(`dropped ${data.length}`),
+    } as unknown as RaftSpans,
+    timeoutStatus: () => errors.timeout,
+  });
+});
+
+function propose(key: string, onlyInTerm = 0): void {
+  const done = onComplete((error, applied) => answers.push(error ?? applied));
+  proposals.propose({ put: { key: utf8(key), value: utf8('v') } }, undefined, done, onlyInTerm);
+  proposals.feed();
+}
+/** The entry comes back from another leader: equal bytes, not the same object. */
+function applyFromOther(data: Uint8Array): void {
+  const copy = Uint8Array.from(data);
+  expect(proposals.claimLed(copy)).toBeUndefined();
+  proposals.claim(InternalRaftRequest.decode(copy).header?.ID ?? 0n)?.complete(undefined, result);
+}
+
+it('a leader knows its own entries without a look at their ids', () => {
+  propose('a');
+  propose('b');
+  for (const data of log) {
+    const waiting = proposals.claimLed(data);
+    expect(waiting).toBeDefined();
+    if (waiting !== undefined) proposals.take(waiting)?.complete(undefined, result);
+  }
+  expect(answers).toEqual([result, result]);
+  expect(proposals.pending).toBe(0);
+});
+
+it('what the next leader commits is answered by the one that proposed it', () => {
+  propose('a');
+  propose('b');
+  raft.state = StateType.Follower;
+  raft.lead = 2n;
+  proposals.leadershipLost();
+  applyFromOther(log[0] as Uint8Array);
+  expect(answers).toEqual([result]);
+  // The other was lost with the leadership.
+  now = 6999;
+  proposals.expire();
+  expect(answers.length).toBe(1);
+  now = 7000;
+  proposals.expire();
+  expect(answers).toEqual([result, errors.timeout]);
+  expect([proposals.pending, proposals.failed]).toEqual([0, 1]);
+});
+
+it('without a leader a proposal waits, and is never proposed once it has timed out', () => {
+  raft.lead = 0n;
+  propose('a');
+  now = 7000;
+  proposals.expire();
+  expect(answers).toEqual([errors.timeout]);
+  now = 7001;
+  propose('b');
+  raft.lead = 2n;
+  proposals.feed();
+  expect(log.map((d) => String(InternalRaftRequest.decode(d).put?.key))).toEqual(['b']);
+});
+
+it('one for a single term is refused in any other', () => {
+  propose('a', 2);
+  expect(log.length).toBe(1);
+  propose('b', 1);
+  raft.state = StateType.Follower;
+  propose('c', 2);
+  expect(log.length).toBe(1);
+  expect(answers).toEqual([errors.notLeader, errors.notLeader]);
+});
+
+const keysOf = (entries: readonly Uint8Array[]): string[] => entries.map((d) => String(InternalRaftRequest.decode(d).put?.key));
+const gather = (key: string, valueBytes = 1): void =>
+  proposals.propose(
+    { put: { key: utf8(key), value: new Uint8Array(valueBytes) } },
+    undefined,
+    onComplete((error, applied) => answers.push(error ?? applied)),
+  );
+
+describe('a stop', () => {
+  it('answers what was proposed, what waits for a leader and what comes later; nothing of it is proposed any more', () => {
+    propose('a');
+    gather('b');
+    proposals.wait(
+      77,
+      onComplete((error) => answers.push(error)),
+    );
+    proposals.stop();
+    expect(answers).toEqual([errors.stopped, errors.stopped, errors.stopped]);
+    gather('c');
+    proposals.wait(
+      78,
+      onComplete((error) => answers.push(error)),
+    );
+    proposals.feed();
+    expect([answers.length, proposals.pending, keysOf(log)]).toEqual([5, 0, ['a']]);
+    expect(proposals.claimLed(log[0] as Uint8Array)).toBeUndefined();
+  });
+});
+
+describe('a turn’s proposals', () => {
+  it('go to raft together, in their order', () => {
+    for (const key of ['a', 'b', 'c']) gather(key);
+    expect([log.length, wakes, proposals.pending]).toEqual([0, 3, 3]);
+    proposals.feed();
+    proposals.feed();
+    expect(keysOf(log)).toEqual(['a', 'b', 'c']);
+  });
+
+  it('are refused one by one when raft does not take them together', () => {
+    verdict = (data) => (({ b: 'dropped', c: 'log-lost' }) as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
+    for (const key of ['a', 'b', 'c', 'd']) gather(key);
+    proposals.feed();
+    expect(keysOf(log)).toEqual(['a', 'd']);
+    expect(answers).toMatchObject([{ message: 'raft proposal dropped' }, { message: 'log-lost' }]);
+    expect([proposals.pending, proposals.failed]).toEqual([2, 2]);
+    expect(log.map((data) => proposals.claimLed(data)?.data)).toEqual(log);
+  });
+
+  it('are turned away when they are too large, alone or together', () => {
+    gather('a', 1 << 20);
+    expect(answers).toEqual([errors.requestTooLarge]);
+    raft.lead = 0n;
+    // 64 MiB are kept while there is no leader.
+    for (let i = 0; i < 64; i++) gather('b', (1 << 20) - 100);
+    expect(answers).toHaveLength(1);
+    gather('c', 10_000);
+    expect(answers).toEqual([errors.requestTooLarge, errors.tooManyRequestsUnknown]);
+    raft.lead = 1n;
+    proposals.feed();
+    expect(log).toHaveLength(64);
+    gather('d', 10_000);
+    expect(answers).toHaveLength(2);
+  });
+});
+
+it('a request that travels as it came is the entry that decoding and encoding it would make', () => {
+  const user = { username: 'u', revision: 3 };
+  // Small ones share memory: none may reach into the next.
+  const sizes = Array.from({ length: 700 }, (_, i) => [0, 100, 127, 128, 4000, 5000, 20_000][i % 7] as number);
+  for (const [i, size] of sizes.entries()) {
+    const put = { key: utf8(`k${i}`), value: new Uint8Array(size).fill(i) };
+    proposals.proposeEncoded(
+      requestField.put,
+      PutRequest.encode(put),
+      i % 3 === 0 ? user : undefined,
+      onComplete(() => undefined),
+    );
+  }
+  proposals.feed();
+  expect(log).toHaveLength(sizes.length);
+  const ids = new Set<bigint>();
+  for (const [i, data] of log.entries()) {
+    const { header, put } = InternalRaftRequest.decode(data);
+    ids.add(header?.ID ?? 0n);
+    expect([header?.username, header?.authRevision]).toEqual(i % 3 === 0 ? ['u', 3] : ['', 0]);
+    expect([String(put?.key), put?.value.length, put?.value.every((b) => b === (i & 255))]).toEqual([`k${i}`, sizes[i], true]);
+  }
+  expect(ids.size).toBe(sizes.length);
+  expect(ids.has(0n)).toBe(false);
+});
+
+it('one whose entry is built elsewhere waits for its id, and may be abandoned', () => {
+  const ids = new RequestIds(1n, 0);
+  for (const low of [5, 6])
+    proposals.wait(
+      low,
+      onComplete((error, applied) => answers.push(error ?? applied)),
+    );
+  expect([proposals.has(ids.id(5)), proposals.has(ids.id(7))]).toEqual([true, false]);
+  proposals.abandon(5, errors.timeout);
+  proposals.abandon(5, errors.timeout);
+  proposals.claim(ids.id(6))?.complete(undefined, result);
+  expect([answers, proposals.pending, proposals.has(ids.id(5)), proposals.has(ids.id(6))]).toEqual([
+    [errors.timeout, result],
+    0,
+    false,
+    false,
+  ]);
+});
+
+it('each waits from when it came, also when nothing was proposed for a while', () => {
+  propose('a');
+  now = 1000;
+  propose('b');
+  now = 1500;
+  gather('c');
+  proposals.wait(
+    99,
+    onComplete((error) => answers.push(error)),
+  );
+  const answered = [6999, 7000, 7999, 8000, 8499, 8500].map((ms) => {
+    now = ms;
+    proposals.expire();
+    return answers.length;
+  });
+  expect([answered, proposals.pending]).toEqual([[0, 1, 1, 2, 2, 4], 0]);
+});
+
+it('an entry may be as large as is allowed, and 64 MiB of them may wait', () => {
+  const max = 1 << 20;
+  gather('a', max - 100);
+  proposals.feed();
+  const overhead = (log[0]?.length ?? 0) - (max - 100);
+  raft.lead = 0n;
+  gather('b', max - overhead + 1);
+  expect([answers, proposals.failed]).toEqual([[errors.requestTooLarge], 0]);
+  for (let i = 0; i < 64; i++) gather('b', max - overhead);
+  expect([answers.length, proposals.failed]).toEqual([1, 0]);
+  gather('c');
+  expect([answers[1], proposals.failed, proposals.pending]).toEqual([errors.tooManyRequestsUnknown, 1, 65]);
+  raft.lead = 1n;
+  proposals.feed();
+  expect(log.slice(1).map((data) => data.length)).toEqual(Array.from({ length: 64 }, () => max));
+});
+
+it('one that raft refuses by itself is not offered again', () => {
+  const verdicts: StepResult[] = ['dropped', 'ok'];
+  verdict = () => verdicts.shift() ?? 'ok';
+  propose('a');
+  expect([answers.length, log.length, proposals.claimLed(new Uint8Array(0))]).toEqual([1, 0, undefined]);
+});
+
+it('one that travels as it came is known by its field and message, unless a user stands in it', () => {
+  const message = { key: utf8('k') };
+  const encoded = PutRequest.encode({ key: utf8('k') });
+  const users = [undefined, { username: '', revision: 3 }, { username: 'u', revision: 3 }];
+  for (const user of users) {
+    const done = onComplete((error) => answers.push(error));
+    proposals.proposeEncoded(requestField.put, encoded, user, done, message);
+  }
+  proposals.feed();
+  expect(log.map((data) => InternalRaftRequest.decode(data).header?.authRevision)).toEqual([0, 0, 3]);
+  const known = log.map((data) => proposals.claimLed(data));
+  expect(known.map((one) => [one?.field, one?.message])).toEqual([
+    [requestField.put, message],
+    [requestField.put, message],
+    [0, message],
+  ]);
+});
+
+it('one that has timed out is still known as the own entry, without its request', () => {
+  proposals.proposeEncoded(
+    requestField.put,
+    PutRequest.encode({ key: utf8('k') }),
+    undefined,
+    onComplete((error) => answers.push(error)),
+    'message',
+  );
+  proposals.feed();
+  now = 7000;
+  proposals.expire();
+  const known = proposals.claimLed(log[0] as Uint8Array);
+  expect([answers, known?.message, known && proposals.take(known)]).toEqual([[errors.timeout], undefined, undefined]);
+  expect(proposals.pending).toBe(0);
+});
+
+it('spans of sampled writes are told when an entry goes to raft, and when it will not be answered', () => {
+  const span = {} as Span;
+  for (const onlyInTerm of [0, 1]) {
+    proposals.propose({ put: { key: utf8('k') } }, undefined, { complete: (error) => answers.push(error), span }, onlyInTerm);
+  }
+  proposals.wait(99, { complete: (error) => answers.push(error), span });
+  proposals.feed();
+  const size = log[0]?.length;
+  expect(spans).toEqual([`proposed ${size}`, `dropped ${size}`]);
+  now = 7000;
+  proposals.expire();
+  expect([answers.length, spans.slice(2)]).toEqual([3, [`dropped ${size}`]]);
+});

@@ -1,0 +1,74 @@
+// What a sampled write shows of raft, log and apply, and that nothing of it is kept when it is over.
+import { beforeEach, expect, it } from 'vitest';
+import type { Span } from '../../../../src/base/trace.ts';
+import type { Entry } from '../../../../src/raft/types.ts';
+import { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
+
+let told: string[];
+let spans: RaftSpans;
+const work: Span = {
+  child: (name, attributes, startMs) => {
+    told.push(`${name} ${JSON.stringify(attributes ?? {})}${startMs === undefined ? '' : ` from ${startMs}`}`);
+    return { ...work, end: (endMs) => void told.push(`${name} ends${endMs === undefined ? '' : ` at ${endMs}`}`) };
+  },
+  event: (name) => void told.push(name),
+  end: () => undefined,
+};
+const entry = (data: string): Entry => ({ Type: 0, Term: 1, Index: 7, Data: Buffer.from(data) });
+const take = (): string[] => told.splice(0);
+
+beforeEach(() => {
+  told = [];
+  spans = new RaftSpans();
+});
+
+it('a write is followed from its proposal to its answer', () => {
+  expect(spans.idle).toBe(true);
+  const [one, other] = [entry('one'), entry('other')];
+  spans.proposed(one.Data, work);
+  expect([spans.idle, take()]).toEqual([false, ['Send raft proposal', 'raft {}']]);
+  expect(spans.saving([other])).toBeUndefined();
+  const saved = spans.saving([other, entry('one')]);
+  expect(take()).toEqual(['wal {"entries":2}']);
+  saved?.();
+  spans.committed([other, one], 20);
+  expect(take()).toEqual(['wal ends', 'raft ends at 20']);
+  spans.applied(one.Data, work, 15, 30, 7);
+  expect([spans.idle, take()]).toEqual([true, ['apply {"index":7} from 20', 'apply ends at 30', 'Receive raft result']]);
+});
+
+it('apply begins when it began, if the write was committed before, or is not followed', () => {
+  const { Data } = entry('one');
+  spans.proposed(Data, work);
+  spans.committed([entry('one')], 10);
+  take();
+  for (let i = 0; i < 2; i++) {
+    spans.applied(Data, work, i, 30, 7);
+    expect(take()[0]).toBe(`apply {"index":7} from ${i === 0 ? 10 : 1}`);
+  }
+});
+
+it('one that is dropped is followed no more', () => {
+  const { Data } = entry('one');
+  spans.proposed(Data, work);
+  spans.dropped(Data);
+  expect(spans.idle).toBe(true);
+});
+
+it('writes are told apart by their last 48 bytes, which hold the id, and by their length', () => {
+  const tail = 'x'.repeat(48);
+  spans.proposed(entry(`ab${tail}`).Data, work);
+  const found = (data: string): boolean => spans.saving([entry(data)]) !== undefined;
+  expect([`cd${tail}`, `b${tail}`, `abc${tail}`, `ab${tail.slice(1)}y`, `aby${tail.slice(1)}`].map(found)).toEqual([
+    true,
+    false,
+    false,
+    false,
+    false,
+  ]);
+});
+
+it('4096 writes are followed at a time; those beyond show their call alone', () => {
+  for (let i = 0; i < 4097; i++) spans.proposed(entry(`${i}`).Data, work);
+  expect(take().filter((line) => line.startsWith('raft'))).toHaveLength(4096);
+});

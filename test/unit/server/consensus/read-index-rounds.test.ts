@@ -1,0 +1,129 @@
+// Linearizable reads go in rounds: readers that came during one are woken for the next as soon as it is over, however it ends.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { type RaftMachine, StateType } from '../../../../src/raft/machine.ts';
+import { ReadIndex } from '../../../../src/server/consensus/read-index.ts';
+import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+
+let now: number;
+let wakes: number;
+let asked: Uint8Array[];
+let answers: string[];
+let reads: ReadIndex;
+
+const read = (name: string): void => reads.read((error: Status | undefined) => answers.push(`${name}: ${error?.message ?? 'read'}`));
+
+beforeEach(() => {
+  [now, wakes, asked, answers] = [1000, 0, [], []];
+  reads = new ReadIndex({
+    raft: { state: StateType.Follower, readIndex: (context: Uint8Array) => void asked.push(context) } as unknown as RaftMachine,
+    ids: new RequestIds(1n, 0),
+    timeoutMs: 7000,
+    clock: { mono: () => now, wall: () => now },
+    logger: silentLog,
+    wake: () => wakes++,
+    applied: () => 5,
+    soleVoter: () => false,
+  });
+  read('first');
+  reads.feed();
+  read('second');
+  // One round at a time.
+  reads.feed();
+  expect(asked.length).toBe(1);
+  wakes = 0;
+});
+
+describe('a reader behind a round', () => {
+  it.each<[string, () => void, string]>([
+    ['is answered', () => reads.readStates([{ index: 5, context: asked[0] as Uint8Array }]), 'read'],
+    ['loses its leader', () => reads.leaderChanged(), errors.leaderChanged.message],
+    ['times out', () => ((now = 8000), reads.expire()), errors.timeout.message],
+  ])('that %s goes next, at once', (_, end, first) => {
+    end();
+    expect(answers).toEqual([`first: ${first}`]);
+    expect(wakes).toBe(1);
+    reads.feed();
+    expect(asked.length).toBe(2);
+    reads.readStates([{ index: 5, context: asked[1] as Uint8Array }]);
+    expect(answers).toEqual([`first: ${first}`, 'second: read']);
+  });
+});
+
+it.each<[string, () => void, number]>([
+  ['is answered', () => reads.readStates([{ index: 5, context: asked[0] as Uint8Array }]), 0],
+  ['loses its leader', () => reads.leaderChanged(), 1],
+  ['times out', () => ((now = 8000), reads.expire()), 1],
+])('a round that %s wakes nobody when no reader is behind it', (_, end, failed) => {
+  reads.leaderChanged();
+  reads.feed();
+  [wakes, reads.failed] = [0, 0];
+  asked.splice(0, 1);
+  end();
+  end();
+  expect([answers.length, wakes, reads.failed]).toEqual([2, 0, failed]);
+});
+
+it('a question is put again half a second after the last time, and at the first commit of a leader', () => {
+  const askedAt = (ms: number): number => {
+    now = 1000 + ms;
+    reads.expire();
+    return asked.length;
+  };
+  expect([499, 500, 999, 1000, 6500].map(askedAt)).toEqual([1, 2, 2, 3, 4]);
+  wakes = 0;
+  reads.firstCommitInTerm();
+  expect([asked.length, wakes]).toEqual([5, 1]);
+  reads.leaderChanged();
+  // The second reader has asked nothing yet.
+  reads.firstCommitInTerm();
+  expect([asked.length, wakes]).toEqual([5, 3]);
+  reads.feed();
+  reads.leaderChanged();
+  reads.firstCommitInTerm();
+  expect([asked.length, wakes]).toEqual([6, 3]);
+});
+
+it('an answer counts once the entries before it are applied', () => {
+  reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
+  reads.appliedTo(8);
+  expect(answers).toEqual([]);
+  reads.appliedTo(9);
+  expect(answers).toEqual(['first: read']);
+});
+
+it('what a leader has confirmed holds when another one leads; a question to it does not', () => {
+  reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
+  reads.feed();
+  reads.leaderChanged();
+  expect(answers).toEqual([`second: ${errors.leaderChanged.message}`]);
+  reads.appliedTo(9);
+  expect(answers.slice(1)).toEqual(['first: read']);
+  // The old leader's answer comes late, and one that nobody here asked for.
+  read('third');
+  reads.feed();
+  reads.readStates([asked[1] as Uint8Array, new Uint8Array(3)].map((context) => ({ index: 5, context })));
+  expect([answers.length, reads.slow]).toEqual([2, 2]);
+  reads.readStates([{ index: 5, context: asked[2] as Uint8Array }]);
+  expect([answers[2], reads.slow, new Set(asked.map((context) => Buffer.from(context).toString('hex'))).size]).toEqual([
+    'third: read',
+    2,
+    3,
+  ]);
+});
+
+it('a stop answers all, once', () => {
+  // The first waits for entries, the second has asked, the third has not.
+  reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
+  reads.feed();
+  read('third');
+  reads.stop();
+  read('fourth');
+  const all = ['first', 'second', 'third', 'fourth'].map((n) => `${n}: ${errors.stopped.message}`);
+  expect([...answers].sort()).toEqual([...all].sort());
+  reads.appliedTo(9);
+  reads.leaderChanged();
+  reads.feed();
+  expect([answers.length, asked.length]).toEqual([4, 2]);
+});

@@ -1,0 +1,1054 @@
+// The order of durable steps, rule by rule, with a raft that says what the test wants and a disk that answers when the test lets it.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Clock } from '../../../../src/base/clock.ts';
+import { setFailpoints } from '../../../../src/base/failpoint.ts';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import type { Span } from '../../../../src/base/trace.ts';
+import { type RaftMachine, type Ready, StateType, type StepResult } from '../../../../src/raft/machine.ts';
+import { type Entry, type HardState, type Message, MessageType, type Snapshot } from '../../../../src/raft/types.ts';
+import { nullTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { ReadyLoop, type ReadyEvents } from '../../../../src/server/consensus/ready-loop.ts';
+import type { Backend } from '../../../../src/store/backend.ts';
+import type { DurableLog } from '../../../../src/server/consensus/durable.ts';
+
+const entry = (Index: number, Term = 1): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(1) });
+const message = (type: number): Message => ({ type, to: 2n, from: 1n }) as Message;
+const conf = { voters: [1n, 2n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+const snapshot = (index: number): Snapshot => ({ data: new Uint8Array(0), metadata: { index, term: 1, confState: conf } });
+
+let steps: string[];
+/** What the disk has been asked and has not answered. */
+let disk: { what: string; done: () => void }[];
+let readies: Ready[];
+let deferred: (() => void)[];
+/** What waits for a timer. */
+let later: (() => void)[];
+let commit: number;
+let now: number;
+let consistent: number;
+let applyMs: number;
+/** Who waits for the store's disk; undefined: it keeps up. */
+let behind: (() => void)[] | undefined;
+/** Turns that the next entry takes. */
+let parts: number;
+let loop: ReadyLoop;
+let tick: () => void;
+let state: StateType;
+let stepResult: StepResult;
+/** Messages that raft was given, ticks of its, calls to feed it, timers taken back. */
+let counts: { stepped: number; ticks: number; feeds: number; cancelled: number };
+/** What the loop tells of other than by steps: ends of slices, late heartbeats, own snapshots, the log. */
+let told: string[];
+let lead: bigint;
+let isLone: boolean;
+let firstIndex: number;
+/** The disk answers before it returns. */
+let instant: boolean;
+let spans: RaftSpans;
+
+const ready = (r: Partial<Ready> & { token: number }): Ready => ({
+  softState: undefined,
+  hardState: undefined,
+  entries: [],
+  snapshot: undefined,
+  committedEntries: [],
+  messages: [],
+  messagesAfterAppend: [],
+  readStates: [],
+  mustSync: (r.entries?.length ?? 0) > 0,
+  ...r,
+});
+
+function turn(): void {
+  loop.wake();
+  for (let fn = deferred.shift(); fn !== undefined; fn = deferred.shift()) fn();
+}
+
+function answer(what: string): void {
+  const at = disk.findIndex((d) => d.what === what);
+  expect(at, `${what} was asked; open: ${disk.map((d) => d.what).join(', ')}`).toBeGreaterThanOrEqual(0);
+  disk.splice(at, 1)[0]!.done();
+  for (let fn = deferred.shift(); fn !== undefined; fn = deferred.shift()) fn();
+}
+
+/** Where the log of a member that needs a snapshot ends, and the size of the store. */
+let endsAt = 0;
+let storeBytes = 0;
+/** Free space of the disk. */
+let free = 0;
+
+function build(
+  options: {
+    snapshotCount?: number;
+    catchup?: number;
+    applied?: number;
+    history?: DurableLog['history'];
+    keepsLog?: (entry: Entry) => boolean;
+  } = {},
+): void {
+  steps = [];
+  disk = [];
+  readies = [];
+  deferred = [];
+  later = [];
+  commit = 0;
+  now = 0;
+  consistent = options.applied ?? 0;
+  applyMs = 0;
+  parts = 0;
+  behind = undefined;
+  state = StateType.Leader;
+  stepResult = 'ok';
+  counts = { stepped: 0, ticks: 0, feeds: 0, cancelled: 0 };
+  [told, lead, isLone, firstIndex, instant, spans] = [[], 1n, false, 1, false, new RaftSpans()];
+  const ask = (what: string, done: () => void): void => {
+    if (instant) return done();
+    disk.push({ what, done: () => (steps.push(`${what} durable`), done()) });
+  };
+  const raft = {
+    get state() {
+      return state;
+    },
+    get commit() {
+      return commit;
+    },
+    get firstIndex() {
+      return firstIndex;
+    },
+    lastIndex: 20,
+    get lead() {
+      return lead;
+    },
+    get isLone() {
+      return isLone;
+    },
+    step: () => (counts.stepped++, stepResult),
+    tick: () => counts.ticks++,
+    reportUnreachable: (id: bigint) => steps.push(`unreachable ${id}`),
+    hasReady: () => readies.length > 0,
+    ready: () => readies.shift(),
+    appendDone: (token: number) => steps.push(`appendDone ${token}`),
+    applied: (index: number) => steps.push(`applied ${index}`),
+    compactLog(index: number) {
+      firstIndex = index + 1;
+      steps.push(`compact ${index}`);
+    },
+    status: () => ({ progress: new Map([[2n, { endsAt }]]) }),
+    reportSnapshot: (id: bigint, ok: boolean) => steps.push(`report ${id} ${ok}`),
+    propose: (data: Uint8Array) => steps.push(`propose ${data.length} bytes`),
+  } as unknown as RaftMachine;
+  const backend = {
+    get consistentIndex() {
+      return consistent;
+    },
+    consistentTerm: 1,
+    get sizeInUseBytes() {
+      return storeBytes;
+    },
+    get durableIndex() {
+      return consistent;
+    },
+    setConsistentIndex(index: number) {
+      consistent = index;
+      steps.push(`index ${index}`);
+    },
+    openEntry: () => void steps.push('open'),
+    get isBehind() {
+      return behind !== undefined;
+    },
+    onCaughtUp: (fn: () => void) => behind!.push(fn),
+    commit: (done: () => void) => ask('backend', done),
+    view: () => ({ consistentIndex: consistent, consistentTerm: 1, confState: conf, release() {} }),
+  } as unknown as Backend;
+  const clock: Clock = {
+    mono: () => now,
+    wall: () => now,
+    after: (_ms, fn) => {
+      later.push(fn);
+      return { cancel() {} };
+    },
+    every: (_ms, fn) => {
+      tick = fn;
+      return { cancel: () => counts.cancelled++ };
+    },
+    defer: (fn) => void deferred.push(fn),
+  };
+  const events: ReadyEvents = {
+    feed: () => void counts.feeds++,
+    softState: () => void steps.push('softState'),
+    readStates: () => void steps.push('readStates'),
+    sliceBegins: (ms) => void told.push(`slice at ${ms}`),
+    applyNormal(e) {
+      steps.push(`apply ${e.Index}`);
+      now += applyMs;
+      return --parts <= 0;
+    },
+    applyConfChange: (e) => void steps.push(`conf ${e.Index}`),
+    entryApplied: (e) => void steps.push(`answer ${e.Index}`),
+    appliedTo: (index) => void told.push(`applied to ${index}`),
+    installSnapshot: (s, done) => ask(`install ${s.metadata!.index}`, () => ((consistent = s.metadata!.index), done())),
+    snapshotOf: (index, term) => (told.push(`snapshot ${index} of term ${term}`), snapshot(index)),
+    heartbeatLate: (to, ms) => void told.push(`heartbeat to ${to} late by ${ms}`),
+    suspended: (ms) => void steps.push(`suspended ${ms}`),
+    diskStalled: (ms) => void steps.push(`stalled ${ms}`),
+    confChangeInStore: (e) => void steps.push(`conf in store ${e.Index}`),
+  };
+  loop = new ReadyLoop({
+    raft,
+    log: {
+      save: (entries, hardState, sync, done) =>
+        ask(
+          `wal ${entries.map((e) => e.Index).join(',')}${hardState === undefined ? '' : ` hs${hardState.commit}`}${sync ? '' : ' unsynced'}`,
+          done,
+        ),
+      saveSnapshot: (s, done) => ask(`wal snapshot ${s.metadata!.index}`, done),
+      ...(options.history === undefined ? {} : { history: options.history }),
+      freeBytes: () => free,
+      release: (index) => void steps.push(`release ${index}`),
+      lost: (index) => void steps.push(`lost ${index}`),
+    },
+    snapshots: { save: (s, done) => ask(`file ${s.metadata!.index}`, done), recorded: (index) => void steps.push(`recorded ${index}`) },
+    backend: () => backend,
+    transport: {
+      ...nullTransport,
+      sendSnapshot: (m) => void steps.push(`send snapshot ${m.snapshot?.metadata?.index} to ${m.to}`),
+      send: (ms) => void steps.push(`send ${ms.map((m) => m.type).join(',')}`),
+    },
+    clock,
+    spans,
+    logger: { ...silentLog, warn: (text: string, fields: object) => told.push(`${text.slice(0, 21)} ${JSON.stringify(fields)}`) } as Log,
+    memberId: 1n,
+    heartbeatMs: 100,
+    electionMs: 1000,
+    snapshotCount: options.snapshotCount ?? 10_000,
+    snapshotCatchupEntries: options.catchup ?? 5000,
+    snapshotIndex: 0,
+    keepsLog: options.keepsLog,
+    events,
+  });
+}
+
+beforeEach(() => build());
+afterEach(() => setFailpoints(undefined));
+
+/** One turn, and no more than that. */
+const oneTurn = (): void => {
+  loop.wake();
+  deferred.shift()?.();
+};
+const entries = (from: number, to: number): Entry[] => Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
+/** An entry of so many bytes that nobody reads. */
+const large = (Index: number, length: number): Entry => ({ ...entry(Index), Data: { length } as Uint8Array });
+const applyOne = (e: Entry): void => {
+  readies.push(ready({ token: 0, committedEntries: [e] }));
+  turn();
+};
+
+describe('a Ready', () => {
+  it('D-1, D-2: messages leave before the sync, acknowledgements and the own vote after it', () => {
+    readies.push(
+      ready({
+        token: 1,
+        entries: [entry(1)],
+        hardState: { term: 1, vote: 1n, commit: 0 },
+        messages: [message(MessageType.MsgApp)],
+        messagesAfterAppend: [message(MessageType.MsgAppResp)],
+      }),
+    );
+    turn();
+    expect(steps).toEqual(['send 3']);
+    answer('wal 1 hs0');
+    expect(steps).toEqual(['send 3', 'wal 1 hs0 durable', 'appendDone 1', 'send 4']);
+  });
+
+  it('is told of in order, also when a later one has nothing to write', () => {
+    readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2, messagesAfterAppend: [message(MessageType.MsgAppResp)] }));
+    turn();
+    expect(steps).toEqual([]);
+    answer('wal 1');
+    expect(steps).toEqual(['wal 1 durable', 'appendDone 1', 'appendDone 2', 'send 4']);
+  });
+
+  it('does not sync for a commit index: it travels with the next batch', () => {
+    readies.push(ready({ token: 1, hardState: { term: 1, vote: 1n, commit: 5 } }));
+    turn();
+    expect(disk).toEqual([]);
+    readies.push(ready({ token: 2, entries: [entry(1)] }));
+    turn();
+    expect(disk.map((d) => d.what)).toEqual(['wal 1 hs5']);
+  });
+
+  it('D-4, D-5: effect, then consistent index, then the answer', () => {
+    readies.push(ready({ token: 1, committedEntries: [entry(1), { ...entry(2), Type: 1 }] }));
+    turn();
+    expect(steps).toEqual(['appendDone 1', 'apply 1', 'index 1', 'answer 1', 'conf 2', 'index 2', 'answer 2', 'applied 2']);
+  });
+
+  it('refuses a gap in what is to be applied', () => {
+    readies.push(ready({ token: 1, committedEntries: [entry(2)] }));
+    expect(turn).toThrow(/one after the other/);
+  });
+});
+
+it('whose log has lost what it acknowledged says no word any more', () => {
+  readies.push(ready({ token: 1, entries: [entry(1)], messagesAfterAppend: [message(MessageType.MsgVoteResp)] }));
+  turn();
+  stepResult = 'log-lost';
+  loop.step({ ...message(MessageType.MsgHeartbeat), commit: 7 });
+  readies.push(ready({ token: 2, messages: [message(MessageType.MsgHeartbeatResp)] }));
+  turn();
+  expect(steps).toEqual(['lost 7']);
+  answer('wal 1');
+  turn();
+  expect(steps).toEqual(['lost 7', 'wal 1 durable']);
+});
+
+it('applies in slices: other work of the loop comes between', () => {
+  applyMs = 1;
+  readies.push(ready({ token: 1, committedEntries: Array.from({ length: 40 }, (_, i) => entry(i + 1)) }));
+  loop.wake();
+  deferred.shift()!();
+  const first = steps.filter((s) => s.startsWith('apply ')).length;
+  expect(first).toBeGreaterThan(0);
+  expect(first).toBeLessThanOrEqual(16);
+  turn();
+  expect(steps.filter((s) => s.startsWith('apply '))).toHaveLength(40);
+});
+
+it('applies nothing while the store waits for its disk, and counts what piles up; all else goes on', () => {
+  const waiting: (() => void)[] = [];
+  behind = waiting;
+  const entries = Array.from({ length: 20 }, (_, i) => entry(i + 1));
+  readies.push(ready({ token: 1, entries: entries.slice(0, 10) }), ready({ token: 2, entries: entries.slice(10) }));
+  turn();
+  // Raft hands out a few at a time; all that is committed counts.
+  commit = 20;
+  answer('wal 1,2,3,4,5,6,7,8,9,10');
+  answer('wal 11,12,13,14,15,16,17,18,19,20');
+  steps = [];
+  readies.push(ready({ token: 3, committedEntries: entries }));
+  turn();
+  readies.push(ready({ token: 4, messages: [message(MessageType.MsgHeartbeatResp)] }));
+  turn();
+  expect(steps).toEqual(['appendDone 3', 'send 9', 'appendDone 4']);
+  expect(loop.unappliedBytes).toBe(20);
+  expect(waiting).toHaveLength(1);
+  behind = undefined;
+  waiting[0]!();
+  turn();
+  expect(loop.applied).toBe(20);
+  expect(loop.unappliedBytes).toBe(0);
+});
+
+describe('an entry that takes several turns', () => {
+  const begin = (): void => {
+    parts = 3;
+    readies.push(ready({ token: 1, committedEntries: [entry(1), entry(2)] }));
+    loop.wake();
+    deferred.shift()!();
+  };
+
+  it('D-4: holds what is behind it, and the consistent index moves at its end; the rest of the loop goes on', () => {
+    begin();
+    expect(steps).toEqual(['appendDone 1', 'apply 1', 'open', 'applied 0']);
+    readies.push(ready({ token: 2, messages: [message(MessageType.MsgHeartbeatResp)] }));
+    steps = [];
+    turn();
+    expect(steps).toEqual([
+      'send 9',
+      'appendDone 2',
+      'apply 1',
+      'open',
+      'applied 0',
+      'apply 1',
+      'index 1',
+      'answer 1',
+      'apply 2',
+      'index 2',
+      'answer 2',
+      'applied 2',
+    ]);
+  });
+
+  it('is finished before a stop: the store that is closed then has whole entries', () => {
+    begin();
+    steps = [];
+    loop.stop();
+    expect(steps).toEqual(['apply 1', 'open', 'apply 1', 'index 1', 'answer 1']);
+  });
+});
+
+describe('snapshots', () => {
+  it('D-8: file, WAL record, hard state, acknowledgement, then the swap, then the release; nothing is taken meanwhile', () => {
+    readies.push(
+      ready({
+        token: 1,
+        snapshot: snapshot(10),
+        hardState: { term: 1, vote: 0n, commit: 10 },
+        messagesAfterAppend: [message(MessageType.MsgAppResp)],
+      }),
+      ready({ token: 2, entries: [entry(11)], committedEntries: [] }),
+    );
+    turn();
+    expect(disk.map((d) => d.what)).toEqual(['file 10']);
+    answer('file 10');
+    answer('wal snapshot 10');
+    expect(steps).not.toContain('appendDone 1');
+    answer('wal  hs10');
+    expect(steps.slice(-2)).toEqual(['appendDone 1', 'send 4']);
+    // Raft goes on appending while the database is imported.
+    expect(disk.map((d) => d.what)).toEqual(['wal 11', 'install 10']);
+    answer('wal 11');
+    readies.push(ready({ token: 3, committedEntries: [entry(11)] }));
+    turn();
+    expect(steps).not.toContain('apply 11');
+    answer('install 10');
+    expect(steps.slice(steps.indexOf('install 10 durable'))).toEqual([
+      'install 10 durable',
+      'applied 10',
+      'release 10',
+      'apply 11',
+      'index 11',
+      'answer 11',
+      'applied 11',
+    ]);
+  });
+
+  it('what gathered while a database was imported is applied in slices that wait for no timer', () => {
+    state = StateType.Follower;
+    readies.push(ready({ token: 1, snapshot: snapshot(10), hardState: { term: 1, vote: 0n, commit: 10 } }));
+    turn();
+    for (const what of ['file 10', 'wal snapshot 10', 'wal  hs10']) answer(what);
+    readies.push(ready({ token: 2, committedEntries: Array.from({ length: 100 }, (_, i) => entry(i + 11)) }));
+    turn();
+    applyMs = 0.5;
+    commit = 60;
+    told = [];
+    answer('install 10');
+    expect(loop.applied).toBe(110);
+    expect(later).toHaveLength(0);
+    expect(told.filter((what) => what.startsWith('slice')).length).toBeGreaterThan(5);
+  });
+
+  it('D-9: an older one never comes', () => {
+    readies.push(ready({ token: 1, committedEntries: [entry(1)] }));
+    turn();
+    readies.push(ready({ token: 2, snapshot: snapshot(1) }));
+    expect(turn).toThrow(/newer than what is applied/);
+  });
+
+  it('D-7: own ones stand on a durable backend: commit, file, WAL record, release; one at a time', () => {
+    build({ snapshotCount: 2 });
+    readies.push(ready({ token: 1, committedEntries: [entry(1), entry(2), entry(3)] }));
+    turn();
+    readies.push(ready({ token: 2, committedEntries: [entry(4)] }));
+    turn();
+    expect(disk.map((d) => d.what)).toEqual(['backend']);
+    answer('backend');
+    answer('file 3');
+    expect(steps).not.toContain('release 3');
+    expect(steps).not.toContain('recorded 3');
+    answer('wal snapshot 3');
+    expect(steps.slice(-2)).toEqual(['recorded 3', 'release 3']);
+    expect(loop.snapshotIndex).toBe(3);
+  });
+
+  it('own ones wait as long as the next start needs the log before them', () => {
+    build({ snapshotCount: 2, keepsLog: ({ Index }) => Index < 8 });
+    [instant] = [true];
+    for (const last of [4, 7]) {
+      readies.push(ready({ token: last, committedEntries: entries(last - 2, last) }));
+      if (last === 4) readies[0] = ready({ token: last, committedEntries: entries(1, last) });
+      turn();
+      expect(loop.snapshotIndex).toBe(0);
+    }
+    applyOne(entry(8));
+    expect(loop.snapshotIndex).toBe(8);
+    readies.push(ready({ token: 9, committedEntries: entries(9, 11) }));
+    turn();
+    expect(loop.snapshotIndex).toBe(11);
+  });
+
+  it('D-7: the commit index that covers an own one goes to the log before it', () => {
+    build({ snapshotCount: 2 });
+    readies.push(ready({ token: 1, entries: [entry(1), entry(2), entry(3)], hardState: { term: 1, vote: 1n, commit: 2 } }));
+    turn();
+    answer('wal 1,2,3 hs2');
+    readies.push(ready({ token: 2, hardState: { term: 1, vote: 1n, commit: 3 }, committedEntries: [entry(1), entry(2), entry(3)] }));
+    turn();
+    answer('backend');
+    answer('file 3');
+    expect(disk.map((d) => d.what)).toEqual(['wal  hs3 unsynced', 'wal snapshot 3']);
+  });
+
+  it.each([
+    ['arrived, for half a minute after it', true],
+    ['was lost, no longer than that', false],
+  ])('keeps a window of the log in memory, and all of it while a snapshot is on its way; when that %s', (_what, ok) => {
+    build({ catchup: 50 });
+    let last = 0;
+    /** What is compacted when 120 more entries are applied. */
+    const compacted = (messages: Message[] = []): string[] => {
+      steps = [];
+      readies.push(ready({ token: last + 1, messages, committedEntries: Array.from({ length: 120 }, () => entry(++last)) }));
+      turn();
+      return steps.filter((step) => step.startsWith('compact'));
+    };
+    expect(compacted()).toEqual(['compact 70']);
+    const sent = (): Message => ({ ...message(MessageType.MsgSnap), snapshot: snapshot(1) });
+    compacted([sent(), sent()]);
+    expect(compacted()).toEqual([]);
+    loop.reportSnapshot(2n, ok);
+    expect(steps.at(-1)).toBe(`report 2 ${ok}`);
+    // There is another one.
+    expect(compacted()).toEqual([]);
+    loop.reportSnapshot(3n, ok);
+    now += 29_999;
+    expect(compacted()).toEqual(ok ? [] : ['compact 550']);
+    now += 1;
+    expect(compacted()).toEqual(['compact 670']);
+  });
+});
+
+it('has an entry follow a snapshot for an etcd, which serves nobody before one comes', () => {
+  const sendTo = (to: bigint): void => {
+    readies.push(ready({ token: 1, messages: [{ ...message(MessageType.MsgSnap), to, snapshot: snapshot(0) }] }));
+    turn();
+    steps = [];
+  };
+  sendTo(2n);
+  loop.reportSnapshot(2n, true);
+  expect(steps).toEqual(['propose 0 bytes', 'report 2 true']);
+  steps = [];
+  loop.reportSnapshot(2n, true);
+  sendTo(2n);
+  loop.reportSnapshot(2n, false);
+  expect(steps).toEqual(['report 2 false']);
+  sendTo(2n);
+  state = StateType.Follower;
+  loop.reportSnapshot(2n, true);
+  expect(steps).toEqual(['report 2 true']);
+});
+
+it('leaves the members to a received database that is ahead of its snapshot, and has raft follow', () => {
+  readies.push(ready({ token: 1, committedEntries: [{ ...entry(1), Type: 1 }, entry(2), { ...entry(3), Type: 1 }] }));
+  consistent = 2;
+  turn();
+  expect(steps).toEqual(['appendDone 1', 'conf in store 1', 'answer 1', 'answer 2', 'conf 3', 'index 3', 'answer 3', 'applied 3']);
+});
+
+describe('a disk that stalls', () => {
+  const ticks = (n: number): void => {
+    for (let i = 0; i < n; i++) {
+      now += 100;
+      tick();
+    }
+  };
+  const stalls = (): string[] => steps.filter((s) => s.startsWith('stalled'));
+
+  it('F-11: is told to a leader after an election timeout, and again after each', () => {
+    loop.start();
+    ticks(3);
+    readies.push(ready({ token: 1, entries: [entry(1)] }));
+    turn();
+    ticks(10);
+    expect(stalls()).toEqual([]);
+    ticks(1);
+    expect(stalls()).toEqual(['stalled 1100']);
+    ticks(10);
+    expect(stalls()).toHaveLength(1);
+    ticks(1);
+    expect(stalls()).toHaveLength(2);
+    answer('wal 1');
+    ticks(20);
+    expect(stalls()).toHaveLength(2);
+  });
+
+  it('is no business of a follower', () => {
+    state = StateType.Follower;
+    loop.start();
+    readies.push(ready({ token: 1, entries: [entry(1)] }));
+    turn();
+    ticks(40);
+    expect(stalls()).toEqual([]);
+  });
+
+  it('is not what a suspended process wakes up to', () => {
+    loop.start();
+    readies.push(ready({ token: 1, entries: [entry(1)] }));
+    turn();
+    now += 5000;
+    tick();
+    expect(steps.filter((s) => s.startsWith('suspended'))).toEqual(['suspended 5000']);
+    expect(stalls()).toEqual([]);
+    ticks(11);
+    expect(stalls()).toHaveLength(1);
+  });
+});
+
+it('a process was away when more than an election timeout lies between two ticks; the time before the start is none', () => {
+  now = 5000;
+  loop.start();
+  for (const ms of [100, 1000, 1001]) {
+    now += ms;
+    tick();
+  }
+  expect(steps).toEqual(['suspended 1001']);
+});
+
+it('takes nothing more after it was stopped', () => {
+  readies.push(ready({ token: 1, entries: [entry(1)], messagesAfterAppend: [message(MessageType.MsgAppResp)] }));
+  turn();
+  loop.stop();
+  answer('wal 1');
+  expect(steps).toEqual(['wal 1 durable']);
+});
+
+describe('a turn', () => {
+  it('runs once for all that woke the loop, and not after a stop', () => {
+    loop.wake();
+    loop.wake();
+    loop.step(message(MessageType.MsgApp));
+    expect(deferred).toHaveLength(1);
+    deferred.shift()!();
+    expect(counts).toMatchObject({ stepped: 1, feeds: 1 });
+    for (const wake of [() => loop.start(), () => loop.reportUnreachable(2n), () => loop.reportSnapshot(2n, true)]) {
+      wake();
+      expect(deferred).toHaveLength(1);
+      deferred.shift()!();
+    }
+    expect([steps, counts.stepped]).toEqual([['unreachable 2', 'report 2 true'], 1]);
+    loop.wake();
+    loop.stop();
+    deferred.shift()!();
+    loop.wake();
+    expect([deferred.length, counts]).toEqual([0, { stepped: 1, ticks: 0, feeds: 4, cancelled: 1 }]);
+  });
+
+  it('takes 4096 messages; those that are dropped are counted in the log, once', () => {
+    loop.start();
+    for (let i = 0; i < 4100; i++) loop.step(message(MessageType.MsgApp));
+    turn();
+    expect(counts.stepped).toBe(4096);
+    tick();
+    tick();
+    expect(told.filter((line) => line.startsWith('dropped'))).toEqual(['dropped raft messages {"dropped":4,"max":4096}']);
+  });
+
+  it('of a tick moves raft on, takes what is ready, and says when it was', () => {
+    loop.start();
+    now = 1000;
+    readies.push(ready({ token: 1 }));
+    tick();
+    expect([counts.ticks, loop.lastTickMs, steps]).toEqual([1, 1000, ['appendDone 1']]);
+  });
+
+  it('tells of a new state and of reads', () => {
+    readies.push(ready({ token: 1, softState: { lead: 1n, state }, readStates: [{ index: 1, context: new Uint8Array(8) }] }));
+    turn();
+    expect(steps).toEqual(['softState', 'readStates', 'appendDone 1']);
+  });
+
+  it('keeps the order of what it takes when the disk answers at once', () => {
+    instant = true;
+    readies.push(ready({ token: 1, entries: [entry(1)], committedEntries: [entry(1)] }), ready({ token: 2, committedEntries: [entry(2)] }));
+    oneTurn();
+    expect([loop.applied, deferred.length]).toEqual([2, 0]);
+  });
+});
+
+it('a proposal of another member that nobody takes waits for the next tick, or the next leader', () => {
+  loop.start();
+  turn();
+  stepResult = 'dropped';
+  loop.step({ ...message(MessageType.MsgProp), entries: [entry(1)] });
+  turn();
+  turn();
+  expect(counts.stepped).toBe(1);
+  tick();
+  expect(counts.stepped).toBe(2);
+  lead = 3n;
+  turn();
+  expect(counts.stepped).toBe(3);
+});
+
+describe('the hard state', () => {
+  const hardState = (commitIndex: number): HardState => ({ term: 1, vote: 1n, commit: commitIndex });
+  const asked = (): string[] => disk.map((d) => d.what);
+
+  it('is synced when term or vote is another, without an entry', () => {
+    readies.push(ready({ token: 1, hardState: hardState(0), mustSync: true }));
+    turn();
+    expect(asked()).toEqual(['wal  hs0']);
+  });
+
+  it('travels once', () => {
+    readies.push(ready({ token: 1, hardState: hardState(5) }));
+    turn();
+    readies.push(ready({ token: 2, entries: [entry(1)] }), ready({ token: 3, entries: [entry(2)] }));
+    turn();
+    expect(asked()).toEqual(['wal 1 hs5', 'wal 2']);
+    loop.stop();
+    expect(asked()).toHaveLength(2);
+  });
+
+  it('is written at a stop, and not by one whose log has lost something', () => {
+    for (const lost of [false, true]) {
+      build();
+      readies.push(ready({ token: 1, hardState: hardState(5) }));
+      turn();
+      if (lost) stepResult = 'log-lost';
+      loop.step(message(MessageType.MsgHeartbeat));
+      turn();
+      loop.stop();
+      loop.stop();
+      expect(asked()).toEqual(lost ? [] : ['wal  hs5 unsynced']);
+    }
+  });
+});
+
+it('heartbeats are late when there are more than two intervals between them, to each member', () => {
+  const late: string[] = [];
+  for (const [at, to] of [
+    [10, 2n],
+    [100, 3n],
+    [210, 2n],
+    [310, 3n],
+    [410, 2n],
+  ] as const) {
+    now = at;
+    readies.push(
+      ready({
+        token: 1,
+        messages: [
+          { ...message(MessageType.MsgHeartbeat), to },
+          { ...message(MessageType.MsgApp), to: 4n },
+        ],
+      }),
+    );
+    turn();
+    late.push(...told.splice(0).filter((line) => line.startsWith('heartbeat')));
+  }
+  expect(late).toEqual(['heartbeat to 3 late by 10']);
+});
+
+describe('slices', () => {
+  const applied = (): number => loop.applied;
+
+  it('end after five milliseconds, looked at every eight entries, and the rest has another turn', () => {
+    applyMs = 0.5;
+    readies.push(ready({ token: 1, committedEntries: entries(1, 20) }), ready({ token: 2, committedEntries: entries(21, 28) }));
+    oneTurn();
+    expect([applied(), deferred.length]).toEqual([16, 1]);
+    deferred.shift()!();
+    expect([applied(), deferred.length, told]).toEqual([
+      28,
+      0,
+      ['slice at 0', 'applied to 16', 'slice at 8', 'applied to 20', 'applied to 28'],
+    ]);
+  });
+
+  it('go on at five milliseconds, and end beyond them', () => {
+    applyMs = 5 / 8;
+    readies.push(ready({ token: 1, committedEntries: entries(1, 20) }));
+    oneTurn();
+    expect([applied(), now]).toEqual([16, 10]);
+  });
+
+  it('that end with their batch have another turn only when there is more', () => {
+    applyMs = 1;
+    readies.push(ready({ token: 1, committedEntries: entries(1, 8) }), ready({ token: 2, committedEntries: [entry(9)] }));
+    oneTurn();
+    expect([applied(), deferred.length]).toEqual([8, 1]);
+    deferred.shift()!();
+    readies.push(ready({ token: 3, committedEntries: entries(10, 17) }));
+    oneTurn();
+    expect([applied(), deferred.length]).toEqual([17, 0]);
+  });
+
+  it('wait for the store’s disk each time that it falls behind', () => {
+    const waiting: (() => void)[] = [];
+    for (const index of [1, 2]) {
+      behind = waiting;
+      applyOne(entry(index));
+      expect([applied(), waiting.length]).toEqual([index - 1, 1]);
+      behind = undefined;
+      waiting.shift()!();
+      expect(deferred).toHaveLength(1);
+      deferred.shift()!();
+      expect(applied()).toBe(index);
+    }
+  });
+});
+
+describe('what the log in memory keeps', () => {
+  const mebibyte = 1 << 20;
+  /** Which entry is let go of after which, when entries of so many bytes are applied one by one. */
+  const cuts = (last: number, bytes: number, first = 1): string[] => {
+    const found: string[] = [];
+    for (let i = first; i <= last; i++) {
+      steps = [];
+      applyOne(large(i, bytes));
+      found.push(...steps.filter((step) => step.startsWith('compact')).map((step) => `${i}: ${step.slice(8)}`));
+    }
+    return found;
+  };
+
+  it('is cut after every hundred entries', () => {
+    build({ catchup: 50 });
+    expect(cuts(250, 1)).toEqual(['100: 50', '200: 150']);
+  });
+
+  it('is nothing that was applied once a member without others has let go of its first entries: only a snapshot helps whoever is added', () => {
+    build({ catchup: 150 });
+    isLone = true;
+    expect(cuts(400, 1)).toEqual(['200: 50', '300: 300', '400: 400']);
+  });
+
+  it('is cut with each own snapshot', () => {
+    build({ snapshotCount: 2, catchup: 1 });
+    expect(cuts(5, 1)).toEqual(['3: 2']);
+  });
+
+  const send = (): void => {
+    readies.push(ready({ token: 0, messages: [{ ...message(MessageType.MsgSnap), snapshot: snapshot(0) }] }));
+    turn();
+  };
+
+  it('is 256 MiB while a store is sent', () => {
+    build({ catchup: 1 });
+    send();
+    expect(cuts(66, 4 * mebibyte)).toEqual(['65: 1', '66: 2']);
+  });
+
+  it('stays on the disk as well while a store is sent, in half of the free space', () => {
+    build({ snapshotCount: 2 });
+    [instant, free] = [true, 10];
+    send();
+    cuts(3, 1);
+    expect([loop.snapshotIndex, steps.filter((step) => step.startsWith('release'))]).toEqual([3, []]);
+    free = 5;
+    cuts(6, 1, 4);
+    expect(steps).toContain('release 6');
+    free = 10;
+    loop.reportSnapshot(2n, false);
+    cuts(9, 1, 7);
+    expect(steps).toContain('release 9');
+  });
+
+  it.each([
+    ['the store when it has nothing', 0, 2 ** 30, false],
+    ['the store when that is small', 3, 2 ** 27, false],
+    ['the store when that takes less', 3, 2 ** 28, false],
+    ['entries when the store is large', 3, 2 ** 30, true],
+  ])('is not all that is there: a member that needs more gets %s', (_, end, bytes, expected) => {
+    const asked: number[] = [];
+    build({ history: (from) => (asked.push(from), { next: () => new Promise(() => undefined), close: () => undefined }) });
+    cuts(20, 5 * mebibyte);
+    [endsAt, storeBytes, steps] = [end, bytes, []];
+    send();
+    expect(asked).toEqual(expected ? [end] : []);
+    expect(steps.some((step) => step.startsWith('send snapshot'))).toBe(!expected);
+    // Once it has the store, however small, it needs only what follows.
+    if (expected) return;
+    [endsAt, storeBytes] = [20, 0];
+    send();
+    expect(asked).toEqual([20]);
+  });
+
+  it('is counted from a received snapshot on', () => {
+    build({ catchup: 50 });
+    readies.push(ready({ token: 1, snapshot: snapshot(10) }));
+    turn();
+    for (const what of ['file 10', 'wal snapshot 10', 'wal ', 'install 10']) answer(what);
+    expect(cuts(110, 1, 11)).toEqual(['110: 60']);
+  });
+
+  it('may be what was applied before the start', () => {
+    build({ applied: 100 });
+    isLone = true;
+    expect(cuts(102, 4 * mebibyte, 101)).toEqual(['101: 100', '102: 102']);
+  });
+
+  it('is cut after every four megabytes', () => {
+    build({ catchup: 1 });
+    expect(cuts(9, mebibyte)).toEqual(['4: 3', '8: 7']);
+  });
+
+  it.each([
+    ['with others 64 MiB', false, ['17: 1', '18: 2', '19: 3']],
+    ['alone 4 MiB until the first ones are gone', true, ['2: 1', '3: 3', '4: 4']],
+  ])('are at most so many entries, and %s', (_, lone, expected) => {
+    build({ catchup: 5000 });
+    isLone = lone;
+    expect(cuts(19, 4 * mebibyte).slice(0, 3)).toEqual(expected);
+  });
+});
+
+describe('an own snapshot', () => {
+  const save = (index: number): void => ['backend', `file ${index}`, `wal snapshot ${index}`].forEach(answer);
+  const asked = (): number => disk.filter((d) => d.what === 'backend').length;
+
+  it('is due when more entries than so many are behind the last one', () => {
+    build({ snapshotCount: 2 });
+    for (const [index, due] of [
+      [1, 0],
+      [2, 0],
+      [3, 1],
+      [4, 0],
+      [5, 0],
+      [6, 1],
+    ] as const) {
+      applyOne(entry(index, 3));
+      expect(asked()).toBe(due);
+      if (due > 0) save(index);
+    }
+    expect(told.filter((line) => line.startsWith('snapshot'))).toEqual(['snapshot 3 of term 3', 'snapshot 6 of term 3']);
+  });
+
+  it('is due when more than 16 MiB are behind the last one', () => {
+    const due: number[] = [];
+    for (let i = 1; i <= 10; i++) {
+      applyOne(large(i, 4 << 20));
+      if (asked() === 0) continue;
+      due.push(i);
+      save(i);
+    }
+    expect(due).toEqual([5, 10]);
+  });
+
+  it('is written when it is asked for, unless there is nothing new; one more after that which is being written', () => {
+    loop.snapshotNow();
+    expect(asked()).toBe(0);
+    applyOne(entry(1));
+    loop.snapshotNow();
+    loop.snapshotNow();
+    expect(asked()).toBe(1);
+    applyOne(entry(2));
+    expect(asked()).toBe(1);
+    save(1);
+    applyOne(entry(3));
+    expect(asked()).toBe(1);
+    save(3);
+    applyOne(entry(4));
+    expect(asked()).toBe(0);
+  });
+
+  it('is not written by a loop that has stopped', () => {
+    applyOne(entry(1));
+    loop.snapshotNow();
+    loop.stop();
+    answer('backend');
+    expect(disk).toEqual([]);
+  });
+});
+
+describe('a received snapshot', () => {
+  const receive = (index: number): void => {
+    readies.push(ready({ token: 1, snapshot: snapshot(index), hardState: { term: 1, vote: 0n, commit: index } }));
+    turn();
+    for (const what of [`file ${index}`, `wal snapshot ${index}`, `wal  hs${index}`]) answer(what);
+  };
+
+  it('is the newest one from then on, and nothing from before waits', () => {
+    readies.push(ready({ token: 1, entries: entries(1, 3) }));
+    turn();
+    answer('wal 1,2,3');
+    receive(10);
+    loop.snapshotNow();
+    expect([loop.installing, disk.map((d) => d.what)]).toEqual([1, ['install 10']]);
+    commit = 10;
+    answer('install 10');
+    expect([loop.installing, loop.snapshotIndex, loop.applied, loop.unappliedBytes]).toEqual([0, 10, 10, 0]);
+    expect(told.at(-1)).toMatch(/^slice/);
+    expect(told).toContain('applied to 10');
+    loop.snapshotNow();
+    expect(disk).toEqual([]);
+  });
+
+  it('leaves no pauses when nothing had gathered behind it', () => {
+    state = StateType.Follower;
+    receive(10);
+    commit = 10;
+    answer('install 10');
+    applyMs = 1;
+    readies.push(ready({ token: 2, committedEntries: entries(11, 40) }));
+    turn();
+    expect([later.length, loop.applied]).toEqual([0, 40]);
+  });
+
+  it('that is sent goes by itself, with the store as it is', () => {
+    applyOne(entry(1));
+    steps = [];
+    readies.push(ready({ token: 2, messages: [{ ...message(MessageType.MsgSnap), snapshot: snapshot(1) }, message(MessageType.MsgApp)] }));
+    turn();
+    expect(steps).toEqual(['send snapshot 1 to 2', 'send 3', 'appendDone 2']);
+  });
+});
+
+describe('failpoints', () => {
+  let asleep: Map<string, () => void>;
+  const sleepAt = (...names: string[]): void => {
+    asleep = new Map();
+    setFailpoints({
+      hit: () => undefined,
+      pass: (name, next) => void (names.includes(name) && !asleep.has(name) ? asleep.set(name, () => next(undefined)) : next(undefined)),
+    });
+  };
+
+  it('before a save hold up the loop, its time too', () => {
+    sleepAt('raftBeforeSave');
+    loop.start();
+    readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2 }));
+    turn();
+    now = 100;
+    tick();
+    expect([loop.held, disk.length, counts.ticks, loop.lastTickMs, readies.length]).toEqual([true, 0, 0, 0, 1]);
+    asleep.get('raftBeforeSave')!();
+    expect(deferred).toHaveLength(1);
+    turn();
+    expect([loop.held, disk.map((d) => d.what), readies.length]).toEqual([false, ['wal 1'], 0]);
+  });
+
+  it('that outlast the loop let nothing be written', () => {
+    sleepAt('raftBeforeSave');
+    readies.push(ready({ token: 1, entries: [entry(1)], committedEntries: [entry(1)] }));
+    turn();
+    loop.stop();
+    asleep.get('raftBeforeSave')!();
+    expect([disk, steps]).toEqual([[], []]);
+  });
+
+  it.each([
+    ['beforeApplyOneEntryNormal', 0],
+    ['beforeApplyOneConfChange', 1],
+  ])('%s holds up what is applied, and nothing else', (name, Type) => {
+    sleepAt(name);
+    consistent = 1;
+    readies.push(ready({ token: 1, committedEntries: [entry(1), { ...entry(2), Type }, entry(3)] }));
+    turn();
+    readies.push(ready({ token: 2, messages: [message(MessageType.MsgHeartbeatResp)] }));
+    turn();
+    expect([loop.applied, steps.at(-1)]).toEqual([1, 'appendDone 2']);
+    asleep.get(name)!();
+    deferred.shift()!();
+    expect(loop.applied).toBe(3);
+  });
+});
+
+it('spans of sampled writes are told of log and commit', () => {
+  const events: string[] = [];
+  const span = (name: string): Span => ({
+    child: (part) => span(part),
+    event: () => undefined,
+    end: () => void events.push(name),
+  });
+  const one = entry(1);
+  spans.proposed(one.Data, span('call'));
+  readies.push(ready({ token: 1, entries: [one] }), ready({ token: 2, committedEntries: [one] }));
+  turn();
+  expect(events).toEqual(['raft']);
+  answer('wal 1');
+  expect(events).toEqual(['raft', 'wal']);
+});

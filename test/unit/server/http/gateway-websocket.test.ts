@@ -1,0 +1,324 @@
+// The gateway over WebSocket, frame by frame: which upgrades are taken, how large a message may be, and what ends a connection.
+import { Duplex } from 'node:stream';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { KV, Lease } from '../../../../src/api/gen/methods.ts';
+import { errors } from '../../../../src/api/status.ts';
+import { Gateway } from '../../../../src/server/http/gateway.ts';
+import { upgradeGateway } from '../../../../src/server/http/gateway-websocket.ts';
+import { HandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
+import { TestClock } from '../../../conformance/wire/raw.ts';
+import { FakeRequest } from './support.ts';
+
+type LeaseCall = StreamCall<{ readonly ID: bigint }, { ID: bigint }>;
+const requestBytesMax = 100;
+/** Of a message: JSON is taken for twice as long as what it says. */
+const messageBytesMax = 2 * requestBytesMax;
+let ranges: UnaryCall[];
+let leases: LeaseCall[];
+let gateway: Gateway;
+const gatewayOf = (bytesMax: number): Gateway => {
+  const table = new HandlerTable();
+  table.addUnary(KV.range, (call) => {
+    ranges.push(call as UnaryCall);
+    // The key says how long the answer is to be.
+    const n = Number(Buffer.from(call.request.key).toString());
+    if (n > 0) call.fail({ code: 5, message: 'x'.repeat(n - '{"code":5,"message":""}'.length) });
+    else call.reply(KV.range.response.create());
+  });
+  table.addStream(Lease.leaseKeepAlive, (call) => {
+    leases.push(call as unknown as LeaseCall);
+    call.onMessage = ({ ID }) => call.send({ header: undefined, ID, TTL: 0 });
+    call.onHalfClose = () => call.end();
+  });
+  return new Gateway({ table, clock: new TestClock(), requestBytesMax: bytesMax });
+};
+beforeEach(() => {
+  [ranges, leases] = [[], []];
+  gateway = gatewayOf(requestBytesMax);
+});
+
+/** A connection of which the test is the other end. */
+class Wire extends Duplex {
+  written: Buffer = Buffer.alloc(0);
+  ended = false;
+  /** Holds back what is written until it is called. */
+  release: (() => void) | undefined;
+  slow = false;
+
+  constructor() {
+    super({ allowHalfOpen: true, highWaterMark: 64 });
+  }
+  override _read(): void {}
+  override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {
+    this.written = Buffer.concat([this.written, chunk]);
+    if (this.slow) this.release = done;
+    else done();
+  }
+  override _final(done: () => void): void {
+    this.ended = true;
+    done();
+  }
+}
+
+const upgrade = {
+  upgrade: 'WebSocket',
+  'sec-websocket-version': '13',
+  // The example of RFC 6455.
+  'sec-websocket-key': 'dGhlIHNhbXBsZSBub25jZQ==',
+};
+/** What is on its way has come. */
+const settled = async (): Promise<void> => {
+  for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
+};
+async function begin(path: string, headers: Readonly<Record<string, string>> = upgrade, head: Uint8Array = Buffer.alloc(0)): Promise<Wire> {
+  const wire = new Wire();
+  upgradeGateway(gateway, new FakeRequest(path, { headers }), wire, head);
+  await settled();
+  return wire;
+}
+/** A connection that was taken, and has said so. */
+async function open(path: string, head?: Uint8Array): Promise<Wire> {
+  const wire = await begin(path, upgrade, head);
+  const end = wire.written.indexOf('\r\n\r\n') + 4;
+  expect(wire.written.subarray(0, end).toString()).toMatch(/^HTTP\/1\.1 101 /);
+  wire.written = wire.written.subarray(end);
+  return wire;
+}
+
+const text = 1;
+const [continuation, close, ping, pong] = [0, 8, 9, 10];
+const mask = Buffer.of(1, 2, 3, 250);
+interface Shape {
+  readonly fin?: boolean;
+  readonly masked?: boolean;
+  /** Bytes in which the length is told beside the first. */
+  readonly lengthBytes?: 0 | 2 | 8;
+  /** What is told, if it is not the truth. */
+  readonly length?: bigint;
+  readonly reserved?: number;
+}
+/** A frame as a client sends it. */
+function frame(kind: number, payload: string | Uint8Array, shape: Shape = {}): Buffer {
+  const body = Buffer.from(payload as string);
+  const { fin = true, masked = true, reserved = 0 } = shape;
+  const lengthBytes = shape.lengthBytes ?? (body.length < 126 ? 0 : body.length < 65_536 ? 2 : 8);
+  const head = Buffer.alloc(2 + lengthBytes);
+  head[0] = (fin ? 128 : 0) | reserved | kind;
+  head[1] = (masked ? 128 : 0) | (lengthBytes === 0 ? body.length : lengthBytes === 2 ? 126 : 127);
+  if (lengthBytes === 2) head.writeUInt16BE(body.length, 2);
+  if (lengthBytes === 8) head.writeBigUInt64BE(shape.length ?? BigInt(body.length), 2);
+  return Buffer.concat(masked ? [head, mask, body.map((b, i) => b ^ (mask[i % 4] as number))] : [head, body]);
+}
+/** What came since the last look, as `kind payload`; of a close its code. */
+function heard(wire: Wire): string[] {
+  const out: string[] = [];
+  let b = wire.written;
+  while (b.length > 0) {
+    expect((b[0] as number) & 0xf0).toBe(0x80);
+    const kind = (b[0] as number) & 15;
+    const short = b[1] as number;
+    const at = short < 126 ? 2 : short === 126 ? 4 : 10;
+    const length = short < 126 ? short : short === 126 ? b.readUInt16BE(2) : Number(b.readBigUInt64BE(2));
+    const payload = b.subarray(at, at + length);
+    expect(payload).toHaveLength(length);
+    out.push(`${kind} ${kind === close ? payload.readUInt16BE() : payload.toString()}`);
+    b = b.subarray(at + length);
+  }
+  wire.written = Buffer.alloc(0);
+  return out;
+}
+async function say(wire: Wire, ...frames: readonly Uint8Array[]): Promise<string[]> {
+  for (const f of frames) wire.push(f);
+  await settled();
+  return heard(wire);
+}
+const keepAlive = '/v3/lease/keepalive';
+const result = (id: number): string => `1 {"result":{"ID":"${id}"}}`;
+/** A request that is so many bytes long. */
+const sized = (bytes: number): string => '{"ID":1}'.padEnd(bytes);
+
+describe('an upgrade', () => {
+  it('is taken with the answer to its key', async () => {
+    const wire = await begin(keepAlive);
+    expect(wire.written.toString()).toBe(
+      'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
+        'Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n',
+    );
+    expect(wire.ended).toBe(false);
+  });
+
+  it.each<[string, string, Readonly<Record<string, string>>, number]>([
+    ['a path of others', '/metrics', upgrade, 404],
+    ['another protocol', keepAlive, { ...upgrade, upgrade: 'h2c' }, 400],
+    ['another version', keepAlive, { ...upgrade, 'sec-websocket-version': '8' }, 400],
+    ['no key', keepAlive, { upgrade: 'websocket', 'sec-websocket-version': '13' }, 400],
+  ])('is refused for %s', async (_what, path, headers, status) => {
+    const wire = await begin(path, headers);
+    expect(wire.written.toString()).toMatch(new RegExp(`^HTTP/1\\.1 ${status} [^]*\r\n\r\n$`));
+    expect([wire.ended, leases.length]).toEqual([true, 0]);
+  });
+
+  it('may bring a token where browsers can put one', async () => {
+    const wire = await begin(keepAlive, { ...upgrade, 'sec-websocket-protocol': 'Bearer, abc.1' });
+    expect(wire.written.toString()).toContain('\r\nSec-WebSocket-Protocol: Bearer\r\n\r\n');
+    expect(leases[0]?.metadata.get('authorization')).toEqual(['Bearer abc.1']);
+    const other = await begin(keepAlive, { ...upgrade, authorization: 'abc.2', 'sec-websocket-protocol': 'chat' });
+    expect(other.written.toString()).not.toContain('Protocol: ');
+    expect(leases[1]?.metadata.get('authorization')).toEqual(['abc.2']);
+  });
+
+  it('may have its first frame with it', async () => {
+    expect(heard(await open(keepAlive, frame(text, '{"ID":7}')))).toEqual([result(7)]);
+  });
+});
+
+describe('a message', () => {
+  it('is one request, in whatever pieces it comes', async () => {
+    const wire = await open(keepAlive);
+    const all = Buffer.concat([
+      frame(text, '{"I', { fin: false }),
+      frame(ping, 'between'),
+      frame(continuation, 'D":', { fin: false }),
+      frame(continuation, '1}'),
+      frame(2, '{"ID":2}', { lengthBytes: 2 }),
+      frame(text, '{"ID":3}', { lengthBytes: 8 }),
+    ]);
+    const expected = [`${pong} between`, result(1), result(2), result(3)];
+    expect(await say(wire, all)).toEqual(expected);
+    const bytes: Buffer[] = [];
+    for (const byte of all) bytes.push(Buffer.of(byte));
+    expect(await say(wire, ...bytes)).toEqual(expected);
+    expect(wire.ended).toBe(false);
+  });
+
+  it.each([
+    ['16 bits', requestBytesMax, 2],
+    ['64 bits', requestBytesMax, 8],
+    ['the first byte', 50, 0],
+  ] as const)('may be as long as is allowed, and no byte longer, where its length is in %s', async (_where, bytesMax, lengthBytes) => {
+    gateway = gatewayOf(bytesMax);
+    const wire = await open(keepAlive);
+    for (const bytes of [2 * bytesMax - 1, 2 * bytesMax])
+      expect(await say(wire, frame(text, sized(bytes), { lengthBytes }))).toEqual([result(1)]);
+    // The length is enough to know.
+    const larger = frame(text, sized(2 * bytesMax + 1), { lengthBytes });
+    expect(await say(wire, larger.subarray(0, 2 + lengthBytes))).toEqual([`${close} 1009`]);
+    expect([wire.ended, leases[0]?.cancelled]).toEqual([true, true]);
+  });
+
+  it('may be as long for a call that takes a single one', async () => {
+    const whole = await open('/v3/kv/range');
+    const [answer] = await say(whole, frame(text, '{"limit":1}'.padEnd(messageBytesMax)));
+    expect([answer, ranges.length]).toEqual([expect.not.stringContaining('too large'), 1]);
+    expect(await say(await open('/v3/kv/range'), frame(text, '{"limit":1}'.padEnd(messageBytesMax + 1)))).toEqual([`${close} 1009`]);
+  });
+
+  it('is measured with all of its frames, and the next one anew', async () => {
+    const wire = await open(keepAlive);
+    const whole = sized(messageBytesMax);
+    const first = frame(text, whole.slice(0, 90), { fin: false });
+    for (let i = 0; i < 2; i++) expect(await say(wire, first, frame(continuation, whole.slice(90)))).toEqual([result(1)]);
+    expect(await say(wire, first, frame(continuation, `${whole.slice(90)} `))).toEqual([`${close} 1009`]);
+  });
+
+  it('may not be longer than any number can say', async () => {
+    const wire = await open(keepAlive);
+    expect(await say(wire, frame(text, '', { lengthBytes: 8, length: 2n ** 64n - 1n }))).toEqual([`${close} 1009`]);
+  });
+
+  it('is the only one of a call that takes one', async () => {
+    const wire = await open('/v3/kv/range');
+    expect(ranges).toHaveLength(0);
+    expect(await say(wire, frame(text, '{}'), frame(text, '{}'))).toEqual(['1 {}', `${close} 1000`]);
+    expect([ranges.length, wire.ended]).toEqual([1, true]);
+  });
+});
+
+it.each([125, 126, 65_535, 65_536])('an answer of %i bytes comes in one frame', async (bytes) => {
+  const wire = await open('/v3/kv/range');
+  const [answer, end] = await say(wire, frame(text, `{"key":"${Buffer.from(String(bytes)).toString('base64')}"}`));
+  expect([answer?.length, answer?.slice(0, 11), end]).toEqual([2 + bytes, '1 {"code":5', `${close} 1000`]);
+});
+
+describe('a connection', () => {
+  it.each<[string, Buffer, number]>([
+    ['a frame without a mask', frame(text, '{}', { masked: false }), 1002],
+    ['bits that mean nothing', frame(text, '{}', { reserved: 0x10 }), 1002],
+    ['bits that mean nothing', frame(text, '{}', { reserved: 0x40 }), 1002],
+    ['a kind that there is not', frame(3, '{}'), 1002],
+    ['a control that there is not', frame(11, ''), 1002],
+    ['a ping in pieces', frame(ping, 'a', { fin: false }), 1002],
+    ['a ping that is too long', frame(ping, 'a'.repeat(126)), 1002],
+    ['more of what has not begun', frame(continuation, '{}'), 1002],
+    ['a beginning before the end', Buffer.concat([frame(text, '{', { fin: false }), frame(text, '}')]), 1002],
+    ['a goodbye', frame(close, Buffer.of(3, 232)), 1000],
+  ])('ends with %s, and its call with it', async (_what, bytes, code) => {
+    const wire = await open(keepAlive);
+    expect(await say(wire, bytes, frame(text, '{"ID":1}'))).toEqual([`${close} ${code}`]);
+    expect([wire.ended, leases[0]?.cancelled]).toEqual([true, true]);
+  });
+
+  it('may be tried with a ping of any length that is allowed, and with answers to none', async () => {
+    const wire = await open(keepAlive);
+    const long = 'a'.repeat(125);
+    expect(await say(wire, frame(ping, long), frame(pong, 'b'), frame(ping, ''))).toEqual([`${pong} ${long}`, `${pong} `]);
+    expect(wire.ended).toBe(false);
+  });
+
+  it('answers only the newest ping to a client that does not read', async () => {
+    const wire = await open(keepAlive);
+    wire.slow = true;
+    for (let i = 0; i < 1_000; i++) wire.push(frame(ping, `${i}`.padEnd(100)));
+    await settled();
+    expect(wire.writableLength).toBeLessThan(3 * 100);
+    wire.slow = false;
+    wire.release?.();
+    await settled();
+    expect(heard(wire).at(-1)).toBe(`${pong} ${'999'.padEnd(100)}`);
+  });
+
+  it('ends with a message of endless pieces, also when they are empty', async () => {
+    const wire = await open(keepAlive);
+    const pieces = Buffer.concat(Array.from({ length: 20_000 }, () => frame(continuation, '', { fin: false })));
+    expect(await say(wire, frame(text, '', { fin: false }), pieces)).toEqual([`${close} 1009`]);
+  });
+
+  it.each(['end', 'destroy'] as const)('that its client leaves without a word ends its call: %s', async (how) => {
+    const wire = await open(keepAlive);
+    if (how === 'end') wire.push(null);
+    else wire.destroy();
+    await settled();
+    expect([leases[0]?.cancelled, heard(wire)]).toEqual([true, []]);
+    if (how === 'end') expect(wire.ended).toBe(true);
+  });
+
+  it('ends with its call, and says why', async () => {
+    const wire = await open(keepAlive);
+    leases[0]?.fail(errors.noLeader);
+    await settled();
+    expect(heard(wire)).toEqual([`1 {"error":{"code":14,"message":"etcdserver: no leader"}}`, `${close} 1000`]);
+    expect(wire.ended).toBe(true);
+    const other = await open(keepAlive);
+    leases[1]?.end();
+    await settled();
+    expect(heard(other)).toEqual([`${close} 1000`]);
+  });
+
+  it('gives no more than its client takes', async () => {
+    const wire = await open(keepAlive);
+    wire.slow = true;
+    const ids = Array.from({ length: 20 }, (_, i) => i + 1);
+    for (const id of ids) wire.push(frame(text, `{"ID":${id}}`));
+    await settled();
+    // What waits is little more than the connection wants to hold, which is less than three answers.
+    expect(wire.writableLength).toBeLessThan(4 * result(1).length);
+    wire.slow = false;
+    wire.release?.();
+    const all: string[] = [];
+    for (let i = 0; i < 100 && all.length < ids.length; i++) {
+      await settled();
+      all.push(...heard(wire));
+    }
+    expect(all).toEqual(ids.map(result));
+  });
+});

@@ -1,0 +1,299 @@
+import { gunzipSync } from 'node:zlib';
+import { describe, expect, it } from 'vitest';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { clientRoutes, mayUpgrade, metricsRoutes, type RoutesOptions } from '../../../../src/server/http/routes.ts';
+import type { HttpHandler } from '../../../../src/wire/http.ts';
+import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+
+const metrics = 'etcd_server_has_leader 1\n'.repeat(100);
+const plain = 'text/plain; charset=utf-8';
+let storageVersion: Uint8Array | undefined;
+
+const options = {
+  member: {
+    backend: {
+      get: (bucket: string, key: Uint8Array) =>
+        bucket === 'meta' && String(key) === String(Buffer.from('storageVersion')) ? storageVersion : undefined,
+    },
+    cluster: { version: undefined },
+    raftStatus: () => ({
+      id: 0xabn,
+      term: 3,
+      vote: 0xabn,
+      commit: 9,
+      lead: 0xabn,
+      state: 2,
+      applied: 8,
+      leadTransferee: 0n,
+      progress: new Map([[0xcdn, { match: 7, next: 8, state: 'Replicate' }]]),
+    }),
+  },
+  serverVersion: '3.7.1',
+  health: {
+    serve: (path: string, query: URLSearchParams, _request: unknown, response: FakeResponse) => {
+      if (path !== '/health') return false;
+      response.head(200, {});
+      response.end(`well ${query.toString()}`);
+      return true;
+    },
+  },
+  metrics: () => metrics,
+  log: silentLog,
+  cors: ['*'],
+  hostWhitelist: ['*'],
+  argv: ['etcd', '--name=a'],
+} as unknown as RoutesOptions;
+
+async function answer(routes: HttpHandler, path: string, asked?: AskedFor): Promise<FakeResponse> {
+  const response = new FakeResponse();
+  routes(new FakeRequest(path, asked), response);
+  await response.over;
+  return response;
+}
+const ask = (path: string, asked?: AskedFor, more: Partial<RoutesOptions> = {}): Promise<FakeResponse> =>
+  answer(clientRoutes({ ...options, ...more }), path, asked);
+
+describe('metrics', () => {
+  // Compressed for those who ask for it, as with etcd: Prometheus always does.
+  it.each([
+    [undefined, 'plain'],
+    ['', 'plain'],
+    ['identity', 'plain'],
+    ['gzip', 'gzip'],
+    ['deflate, GZIP;q=0.5', 'gzip'],
+    ['gzip;q=0, br', 'plain'],
+    ['gzip; q=0.0', 'plain'],
+  ])('with Accept-Encoding %s are %s', async (accepted, encoding) => {
+    const headers = accepted === undefined ? {} : { 'accept-encoding': accepted };
+    const sent: (string | Uint8Array)[] = [];
+    const response = new FakeResponse();
+    response.write = (chunk) => sent.push(chunk) > 0;
+    metricsRoutes(options)(new FakeRequest('/metrics', { headers }), response);
+    await response.over;
+    expect([response.status, response.headers['content-encoding']]).toEqual([200, encoding === 'gzip' ? 'gzip' : undefined]);
+    expect(String(encoding === 'gzip' ? gunzipSync(sent[0] as Uint8Array) : sent[0])).toBe(metrics);
+  });
+
+  it('have a port of their own that serves them and probes, nothing else', async () => {
+    const routes = metricsRoutes(options);
+    expect((await answer(routes, '/health?exclude=NOSPACE')).text).toBe('well exclude=NOSPACE');
+    expect((await answer(routes, '/version')).status).toBe(404);
+    expect((await answer(routes, '//metrics')).headers['location']).toBe('/metrics');
+    expect((await ask('/metrics')).text).toBe(metrics);
+  });
+});
+
+describe('a request by a name', () => {
+  it.each<[string, readonly string[], boolean]>([
+    ['localhost:2379', ['localhost'], true],
+    ['LOCALHOST', ['LocalHost'], true],
+    ['evil.example:2379', ['localhost'], false],
+    ['[::1]:2379', ['::1'], true],
+    ['[::2]:2379', ['::1'], false],
+    ['m1:2379', ['m1:2379'], true],
+    ['m1:2380', ['m1:2379'], false],
+    ['evil.example', ['localhost', '*'], true],
+    ['', ['localhost'], false],
+  ])('%j, where the whitelist has %j: %s', async (host, hostWhitelist, good) => {
+    const { status, headers, text } = await ask('/version', { host }, { hostWhitelist });
+    expect(status).toBe(good ? 200 : 421);
+    if (!good) expect([headers, text]).toEqual([{ 'content-type': plain }, expect.stringContaining('--host-whitelist')]);
+    // A certificate says who is asked.
+    expect((await ask('/version', { host, secure: true }, { hostWhitelist })).status).toBe(200);
+    const log = options.log;
+    expect(mayUpgrade(new FakeRequest('/v3/watch', { host }), { cors: ['*'], hostWhitelist, log })).toBe(good);
+    expect(mayUpgrade(new FakeRequest('/v3/watch', { host, secure: true }), { cors: ['*'], hostWhitelist, log })).toBe(true);
+  });
+});
+
+describe('a page in a browser', () => {
+  it.each<[string | undefined, readonly string[], boolean, boolean]>([
+    [undefined, ['http://a.example'], false, true],
+    ['http://a.example', ['http://a.example'], false, true],
+    ['http://A.example', ['http://a.example:80'], false, true],
+    ['https://a.example', ['https://a.example:443'], false, true],
+    ['https://a.example', ['https://a.example:80'], false, false],
+    ['http://b.example', ['http://a.example'], false, false],
+    ['http://b.example', ['http://a.example', 'http://b.example'], false, true],
+    ['http://b.example', ['http://a.example', '*'], false, true],
+    // Its own page.
+    ['http://localhost:2379', ['http://a.example'], false, true],
+    ['https://localhost:2379', ['http://a.example'], false, false],
+    ['https://localhost:2379', ['http://a.example'], true, true],
+    ['null', ['http://a.example'], false, false],
+  ])('of %s, where --cors is %j (TLS: %s), may ask: %s', async (origin, cors, secure, good) => {
+    const headers = origin === undefined ? {} : { origin };
+    const answered = await ask('/version', { headers, secure }, { cors });
+    expect(answered.status).toBe(good ? 200 : 403);
+    if (!good) expect(answered.headers).toEqual({ 'content-type': plain });
+    expect(mayUpgrade(new FakeRequest('/v3/watch', { headers, secure }), { ...options, cors })).toBe(good);
+  });
+
+  it('is told what it may do, before it asks and with the answer', async () => {
+    const allowed = (origin: string): object => ({
+      'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
+      'access-control-allow-origin': origin,
+      'access-control-allow-headers': 'accept, content-type, authorization',
+    });
+    const headers = { origin: 'http://a.example' };
+    const before = await ask('/v3/kv/range', { method: 'OPTIONS', headers });
+    expect([before.status, before.headers, before.text]).toEqual([200, allowed('*'), '']);
+    expect(await ask('/', { method: 'OPTIONS' }, { cors: [] })).toMatchObject({ status: 200, headers: {}, text: '' });
+    const cors = ['http://a.example'];
+    expect((await ask('/version', { headers }, { cors })).headers).toEqual({
+      ...allowed('http://a.example'),
+      'content-type': 'application/json',
+    });
+    const browser = { headers: { origin: 'https://ui.example' } };
+    for (const named of ['https://ui.example', 'https://ui.example:443'])
+      expect((await ask('/%76ersion', browser, { cors: [named] })).headers['access-control-allow-origin']).toBe('https://ui.example');
+    expect((await ask('/version', {}, { cors })).headers).toEqual({ 'content-type': 'application/json' });
+  });
+
+  it('is told so by answers that others write, too', async () => {
+    const raw = new FakeResponse();
+    const allowed = expect.objectContaining({ 'access-control-allow-origin': '*' }) as unknown;
+    clientRoutes({
+      ...options,
+      gateway: (_request, response) => {
+        expect([response.headSent, response.ended, response.bufferedBytes]).toEqual([false, false, 7]);
+        response.onDrain = () => {};
+        expect(response.onDrain).toBe(raw.onDrain);
+        expect(response.write('a')).toBe(true);
+        expect(response.headSent).toBe(true);
+        raw.room = false;
+        expect(response.write('b')).toBe(false);
+        response.abort();
+        response.end('c');
+        expect(response.ended).toBe(true);
+      },
+    })(new FakeRequest('/v3/watch'), raw);
+    expect([raw.status, raw.headers, raw.text, raw.aborted]).toEqual([200, allowed, 'abc', true]);
+    const short = await ask('/v3/watch', {}, { gateway: (_request, response) => response.end('x') });
+    expect([short.status, short.headers, short.text]).toEqual([200, allowed, 'x']);
+  });
+});
+
+describe('a path', () => {
+  const gateway: HttpHandler = (request, response) => response.end(`gateway ${request.path}`);
+  const profiles: HttpHandler = (request, response) => response.end(`profiles ${request.path}`);
+
+  it.each([
+    ['//version', '/version'],
+    ['/a/../version?x=//&y=/../', '/version?x=//&y=/../'],
+    ['/./version/', '/version/'],
+    ['/a/b/..', '/a'],
+    ['/../..', '/'],
+    ['/v3', '/v3/'],
+    ['/v3?a=1', '/v3/?a=1'],
+  ])('%s leads to %s', async (path, location) => {
+    const page = await ask(path, {}, { gateway, cors: [] });
+    expect([page.status, page.headers]).toEqual([307, { 'content-type': 'text/html; charset=utf-8', location }]);
+    expect(page.text).toBe(`<a href="${location.replaceAll('&', '&amp;')}">Temporary Redirect</a>.\n\n`);
+    expect(await ask(path, { method: 'HEAD' }, { gateway, cors: [] })).toMatchObject({ status: 307, headers: page.headers, text: '' });
+    expect(await ask(path, { method: 'POST' }, { gateway, cors: [] })).toMatchObject({ status: 307, headers: { location }, text: '' });
+    expect((await ask(path, { method: 'POST' }, { gateway, cors: [] })).headers).toEqual({ location });
+  });
+
+  it('cannot bring markup into the page that leads elsewhere', async () => {
+    expect((await ask(`//<b a="1" c='2'>`)).text).toContain('"/&lt;b a=&#34;1&#34; c=&#39;2&#39;&gt;"');
+  });
+
+  it.each(['/%zz', '/a%2', '/%'])('%s is none', async (path) => {
+    const { status, headers, text } = await ask(path);
+    expect([status, headers, text]).toEqual([400, { 'content-type': plain, connection: 'close' }, '400 Bad Request']);
+    for (const more of [{ method: 'OPTIONS' }, { host: 'evil.example' }]) expect((await ask(path, more)).status).toBe(400);
+  });
+
+  it.each([
+    ['/version?x=%', '{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"unknown"}'],
+    ['/v3/kv/range', 'gateway /v3/kv/range'],
+    ['/v3beta/kv/range', 'gateway /v3beta/kv/range'],
+    ['/debug/pprof/heap?seconds=1', 'profiles /debug/pprof/heap?seconds=1'],
+    ['/debug/log/level', 'profiles /debug/log/level'],
+    ['/health?serializable=true', 'well serializable=true'],
+  ])('%s is served', async (path, text) => {
+    expect((await ask(path, {}, { gateway, profiles })).seen).toEqual({ status: 200, text });
+  });
+
+  it.each(['/', '/nope', '/v3', '/v3/kv/range', '/v3beta/kv/range', '/debug/pprof/', '/debug/log/level', '/v4/a', '/.hidden', '/a..'])(
+    '%s is not, unless it is switched on',
+    async (path) => {
+      const { status, headers, text } = await ask(path, {}, { cors: [] });
+      expect([status, headers, text]).toEqual([
+        404,
+        { 'content-type': plain, 'x-content-type-options': 'nosniff' },
+        '404 page not found\n',
+      ]);
+    },
+  );
+
+  it.each(['/version', '/revision', '/debug/vars'])('%s is only read', async (path) => {
+    expect(await ask(path, { method: 'POST' })).toMatchObject({ status: 405, headers: { allow: 'GET' }, text: 'Method Not Allowed\n' });
+  });
+});
+
+it('/version names the versions that are known', async () => {
+  storageVersion = Buffer.from('3.6.0');
+  const member = { ...options.member, cluster: { version: '3.7.0' } } as RoutesOptions['member'];
+  expect(JSON.parse((await ask('/version', {}, { member })).text)).toEqual({ etcdserver: '3.7.1', etcdcluster: '3.7.0', storage: '3.6.0' });
+  storageVersion = undefined;
+});
+
+it('/revision answers for a time, and says how to ask', async () => {
+  const member = { clock: { mono: () => 0 }, linearizableRead: (done: () => void) => done() } as unknown as RoutesOptions['member'];
+  const revisionAt = (query: URLSearchParams): string | undefined => (query.has('ago') ? `{"revision":${query.get('ago')}}` : undefined);
+  expect(await ask('/revision?ago=5', {}, { member, revisionAt })).toMatchObject({
+    status: 200,
+    headers: { 'content-type': 'application/json' },
+    text: '{"revision":5}',
+  });
+  for (const more of [{ revisionAt }, {}])
+    expect(await ask('/revision', {}, more)).toMatchObject({
+      status: 400,
+      headers: { 'content-type': plain },
+      text: expect.stringContaining('?ago=') as string,
+    });
+});
+
+it('/revision waits until the member has caught up, and names none if it cannot', async () => {
+  let nowMs = 0;
+  let revision = 5;
+  const errorsToCome: (Status | undefined)[] = [errors.leaderChanged, undefined, errors.timeout];
+  const member = {
+    clock: { mono: () => nowMs },
+    linearizableRead: (done: (error: Status | undefined) => void) => {
+      nowMs += 1500;
+      revision++;
+      done(errorsToCome.shift());
+    },
+  } as unknown as RoutesOptions['member'];
+  const revisionAt = (query: URLSearchParams): string => JSON.stringify({ revision, ago: query.get('ago') });
+  expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toEqual({ revision: 7, ago: '8' });
+  expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toMatchObject({
+    revision: 0,
+    inDoubt: true,
+    isBehind: true,
+  });
+});
+
+it('/debug/vars shows what raft is at', async () => {
+  const { status, headers, text } = await ask('/debug/vars', {}, { vars: () => ({ more: 1 }), cors: [] });
+  expect([status, headers]).toEqual([200, { 'content-type': 'application/json; charset=utf-8' }]);
+  expect(JSON.parse(text)).toEqual({
+    cmdline: ['etcd', '--name=a'],
+    more: 1,
+    'raft.status': {
+      id: 'ab',
+      term: 3,
+      vote: 'ab',
+      commit: 9,
+      lead: 'ab',
+      raftState: 'StateLeader',
+      applied: 8,
+      progress: { cd: { match: 7, next: 8, state: 'StateProgressReplicate' } },
+      leadtransferee: '0',
+    },
+  });
+});

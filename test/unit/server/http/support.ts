@@ -1,0 +1,88 @@
+// A request and a response that exist in memory only.
+import type { PeerInfo } from '../../../../src/wire/call.ts';
+import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+
+export interface AskedFor {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly host?: string;
+  readonly secure?: boolean;
+}
+
+export class FakeRequest implements HttpRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly headers: ReadonlyMap<string, string>;
+  readonly host: string;
+  readonly protocol = '1.1';
+  readonly secure: boolean;
+  readonly peer: PeerInfo = { address: '10.0.0.1:5', commonName: 'somebody', viaGateway: false };
+  onData: ((chunk: Uint8Array) => void) | undefined = undefined;
+  onEnd: (() => void) | undefined = undefined;
+  onAbort: (() => void) | undefined = undefined;
+
+  constructor(path: string, { method = 'GET', headers = {}, host = 'localhost:2379', secure = false }: AskedFor = {}) {
+    this.method = method;
+    this.path = path;
+    this.headers = new Map(Object.entries(headers));
+    this.host = host;
+    this.secure = secure;
+  }
+
+  /** Brings the body in these pieces, and its end. */
+  body(...pieces: (string | Uint8Array)[]): void {
+    for (const piece of pieces) this.onData?.(Buffer.from(piece as string));
+    this.onEnd?.();
+  }
+
+  pause(): void {}
+  resume(): void {}
+}
+
+export class FakeResponse implements HttpResponse {
+  status = 0;
+  headers: HttpHeaders = {};
+  text = '';
+  ended = false;
+  aborted = false;
+  /** What `write` answers. */
+  room = true;
+  readonly bufferedBytes = 7;
+  onDrain: (() => void) | undefined = undefined;
+  readonly over: Promise<void>;
+  #end: () => void = () => {};
+
+  constructor() {
+    this.over = new Promise((resolve) => (this.#end = resolve));
+  }
+
+  get headSent(): boolean {
+    return this.status !== 0;
+  }
+
+  head(status: number, headers: HttpHeaders): void {
+    if (this.headSent) return;
+    this.status = status;
+    this.headers = headers;
+  }
+
+  write(chunk: Uint8Array | string): boolean {
+    this.text += Buffer.from(chunk as string).toString();
+    return this.room;
+  }
+
+  end(chunk: Uint8Array | string = ''): void {
+    if (this.ended) throw new Error('ended twice');
+    this.write(chunk);
+    this.ended = true;
+    this.#end();
+  }
+
+  abort(): void {
+    this.aborted = true;
+  }
+
+  get seen(): { readonly status: number; readonly text: string } {
+    return { status: this.status, text: this.text };
+  }
+}

@@ -1,0 +1,40 @@
+// A list of very many leases is made in short steps, whatever their order.
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { LeaseList, type ListedLease } from '../../../../src/server/lease/lease-list.ts';
+
+const count = 20_000;
+/** Steps of 2048 leases in one pass over all of them. */
+const pauses = Math.floor(count / 2048);
+
+function made(endOf: (n: number) => number): { readonly sorted: readonly ListedLease[]; readonly steps: number; readonly longest: number } {
+  const leases = new Map(Array.from({ length: count }, (_, i) => [i, { number: i + 1, endsAt: endOf(i), turn: count - i }]));
+  let sorted: readonly ListedLease[] = [];
+  let [steps, taken, longest] = [0, 0, 0];
+  const list = new LeaseList(leases, count, (lease) => (taken++, lease));
+  for (const work = list.steps((all) => (sorted = all)); work.next().done !== true; steps++)
+    [longest, taken] = [Math.max(longest, taken), 0];
+  return { sorted, steps, longest };
+}
+const byEnd = (a: ListedLease, b: ListedLease): number => a.endsAt - b.endsAt || a.turn - b.turn;
+
+it('that lie in no order', () => {
+  const random = new SeededRandom(1);
+  const { sorted, steps, longest } = made(() => random.u32() % 5000);
+  expect(sorted).toEqual([...sorted].sort(byEnd));
+  expect([new Set(sorted).size, longest]).toEqual([count, 2048]);
+  // To gather them, to sort the short runs, to merge these eleven times, and to hand them out.
+  expect(steps).toBeGreaterThanOrEqual(14 * pauses);
+  expect(steps).toBeLessThan(16 * pauses);
+});
+
+it('that lie in order are only copied', () => {
+  const { sorted, steps } = made((n) => n);
+  expect(sorted.map((l) => l.number)).toEqual(Array.from({ length: count }, (_, i) => i + 1));
+  expect(steps).toBeGreaterThan(3 * pauses);
+  expect(steps).toBeLessThan(14 * pauses);
+});
+
+it('that lie the other way round are turned', () => {
+  expect(made((n) => -n).sorted.map((l) => l.number)).toEqual(Array.from({ length: count }, (_, i) => count - i));
+});

@@ -1,0 +1,173 @@
+// Leases at their borders: the very moment of an end, the shortest that gets checkpoints, what is unknown or over.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { errors } from '../../../../src/api/status.ts';
+import { type Lease, Lessor, type LessorOptions } from '../../../../src/server/lease/lessor.ts';
+import { ModelBackend } from '../mvcc/model-backend.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+let clock: ManualClock;
+let backend: ModelBackend;
+let store: Lessor;
+const open = (options: Partial<LessorOptions> = {}): Lessor => new Lessor({ clock, backend, minTtl: 2, ...options });
+const listed = (): readonly bigint[] => {
+  let leases: readonly Lease[] = [];
+  store.list((all) => (leases = all));
+  while (clock.turn());
+  return leases.map((l) => l.id);
+};
+
+beforeEach(() => {
+  clock = new ManualClock();
+  backend = new ModelBackend();
+  store = open();
+});
+
+it('a member that does not lead answers that a lease lasts, and keeps nobody waiting', () => {
+  store.grant(1n, 10);
+  clock.now = 1e9;
+  // Go's longest duration.
+  expect([store.remaining(1n), store.isEnded(1n), store.renew(1n), store.isPrimary]).toEqual([9_223_372_036, false, undefined, false]);
+  let settled = 0;
+  store.whenSettled(1n, () => settled++);
+  expect(settled).toBe(1);
+  store.promote(0);
+  expect([store.isPrimary, store.remaining(1n)]).toEqual([true, 10]);
+  store.demote();
+  expect([store.isPrimary, store.remaining(1n)]).toEqual([false, 9_223_372_036]);
+});
+
+it('the seconds left are whole ones, cut towards zero', () => {
+  store.promote(0);
+  store.grant(1n, 10);
+  const left = [0, 1, 1000, 9001, 10_000, 10_999, 11_000].map((ms) => ((clock.now = ms), store.remaining(1n)));
+  expect(left).toEqual([10, 9, 9, 0, 0, 0, -1]);
+  expect(Object.is(store.remaining(2n), undefined)).toBe(true);
+});
+
+it('what nobody granted has no end, no renewal and no revoke', () => {
+  store.promote(0);
+  let settled = 0;
+  store.whenSettled(7n, () => settled++);
+  expect([store.revoke(7n), store.checkpoint(7n, 5), store.renew(7n), store.isEnded(7n), store.has(7n), store.lookup(7n), settled]).toEqual(
+    [errors.leaseNotFound, undefined, undefined, false, false, undefined, 1],
+  );
+  expect([store.count, [...store.ids()], backend.entries('lease')]).toEqual([0, [], []]);
+});
+
+it('all who wait for one lease are told once, in their order', () => {
+  store.promote(0);
+  store.grant(1n, 10);
+  const told: number[] = [];
+  for (let i = 0; i < 3; i++) store.whenSettled(1n, () => told.push(i));
+  store.revoke(1n);
+  store.grant(1n, 10);
+  store.revoke(1n);
+  store.demote();
+  expect(told).toEqual([0, 1, 2]);
+});
+
+it('are listed by their ends, renewed ones behind those that end at the same time', () => {
+  store.promote(0);
+  for (const [id, ttl] of [
+    [1n, 30],
+    [2n, 10],
+    [3n, 20],
+    [4n, 10],
+  ] as const)
+    store.grant(id, ttl);
+  expect(listed()).toEqual([2n, 4n, 3n, 1n]);
+  store.renew(2n);
+  expect(listed()).toEqual([4n, 2n, 3n, 1n]);
+});
+
+describe('an end', () => {
+  it('is handed out at its moment, and a renewal before it moves it', () => {
+    store.promote(0);
+    store.grant(1n, 10);
+    store.grant(2n, 10);
+    clock.now = 4000;
+    store.renew(1n);
+    clock.now = 9999;
+    expect([store.due(9), store.isEnded(2n)]).toEqual([[], false]);
+    clock.now = 10_000;
+    expect([store.isEnded(1n), store.isEnded(2n), store.renew(2n), store.due(0), store.due(9)]).toEqual([false, true, undefined, [], [2n]]);
+    clock.now = 12_999;
+    expect(store.due(9)).toEqual([]);
+    clock.now = 13_000;
+    expect(store.due(9)).toEqual([2n]);
+    clock.now = 14_000;
+    expect(store.due(9)).toEqual([1n]);
+  });
+
+  it('of an earlier leadership counts for nothing in the next one', () => {
+    store.promote(0);
+    store.grant(1n, 10);
+    clock.now = 10_000;
+    expect(store.due(9)).toEqual([1n]);
+    store.demote();
+    store.promote(500);
+    expect([store.remaining(1n), store.isEnded(1n), store.due(9)]).toEqual([10, false, []]);
+    clock.now = 20_500;
+    expect(store.due(9)).toEqual([1n]);
+  });
+});
+
+describe('checkpoints', () => {
+  beforeEach(() => {
+    store = open({ checkpointIntervalMs: 300_000 });
+    store.promote(0);
+  });
+
+  it('are for leases that last longer than their interval', () => {
+    store.grant(1n, 300);
+    store.grant(2n, 301);
+    clock.now = 299_999;
+    expect(store.checkpointsDue(9)).toEqual([]);
+    clock.now = 300_000;
+    expect(store.checkpointsDue(9)).toEqual([{ id: 2n, remainingTtl: 1 }]);
+  });
+
+  it('say nothing of a lease that was just renewed, was revoked or has ended', () => {
+    for (const id of [1n, 2n, 3n, 4n, 5n]) store.grant(id, 301);
+    clock.now = 299_000;
+    store.renew(2n);
+    store.revoke(4n);
+    clock.now = 300_000;
+    store.renew(1n);
+    clock.now = 301_000;
+    store.renew(5n);
+    // What is left is rounded up.
+    expect(store.checkpointsDue(9)).toEqual([
+      { id: 1n, remainingTtl: 300 },
+      { id: 2n, remainingTtl: 299 },
+    ]);
+    clock.now = 601_000;
+    expect(store.checkpointsDue(9)).toEqual([]);
+  });
+
+  it('that are stored shorten what a next leader grants, until a renewal is stored as well', () => {
+    store.grant(1n, 1000);
+    store.checkpoint(1n, 400);
+    store.demote();
+    store.promote(0);
+    expect([store.remaining(1n), store.lookup(1n)?.remainingTtl]).toEqual([400, 400]);
+    store.checkpoint(1n, 0);
+    store.demote();
+    store.promote(0);
+    expect(store.remaining(1n)).toBe(1000);
+  });
+
+  it('are none without an interval', () => {
+    store = open();
+    store.promote(0);
+    store.grant(1n, 1e6);
+    clock.now = 9e8;
+    expect(store.checkpointsDue(9)).toEqual([]);
+  });
+});
+
+it('a store that is read again has its least time to live raised, as a grant has', () => {
+  store.grant(1n, 5);
+  const again = open({ minTtl: 8 });
+  expect([again.lookup(1n)?.ttl, store.lookup(1n)?.ttl]).toEqual([8, 5]);
+});

@@ -1,0 +1,172 @@
+// When compactions come by themselves, and to which revision.
+import { describe, expect, it } from 'vitest';
+import type { Clock, Timer } from '../../../../src/base/clock.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import type { Completion } from '../../../../src/api/proposal.ts';
+import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
+import { startAutoCompaction } from '../../../../src/server/maintenance/auto-compaction.ts';
+
+class StepClock implements Clock {
+  now = 0;
+  #timers: { every: number; next: number; fn: () => void }[] = [];
+  mono(): number {
+    return this.now;
+  }
+  wall(): number {
+    return this.now;
+  }
+  after(): Timer {
+    throw new Error('unused');
+  }
+  defer(): void {
+    throw new Error('unused');
+  }
+  every(ms: number, fn: () => void): Timer {
+    const t = { every: ms, next: this.now + ms, fn };
+    this.#timers.push(t);
+    return { cancel: () => (this.#timers = this.#timers.filter((x) => x !== t)) };
+  }
+  advance(ms: number): void {
+    const end = this.now + ms;
+    for (;;) {
+      const due = this.#timers.filter((t) => t.next <= end).sort((a, b) => a.next - b.next)[0];
+      if (due === undefined) break;
+      this.now = due.next;
+      due.next += due.every;
+      due.fn();
+    }
+    this.now = end;
+  }
+}
+
+function run(
+  mode: '' | 'periodic' | 'revision',
+  retention: number,
+): {
+  clock: StepClock;
+  member: { isLeader: boolean; kv: { currentRev: number } };
+  compacted: number[];
+  allowed(): number;
+  stop(): void;
+  fail: { on: boolean };
+} {
+  const clock = new StepClock();
+  const compacted: number[] = [];
+  const fail = { on: false };
+  const member = {
+    clock,
+    isLeader: true,
+    kv: { currentRev: 1 },
+    config: { autoCompactionMode: mode, autoCompactionRetentionValue: retention },
+    propose(r: { compaction: { revision: number } }, _auth: undefined, completion: Completion) {
+      if (!fail.on) compacted.push(r.compaction.revision);
+      completion.complete(fail.on ? { code: 14, message: 'no' } : undefined, undefined);
+    },
+  };
+  const job = startAutoCompaction(member as unknown as MemberFacade, silentLog);
+  return { clock, member, compacted, allowed: () => job.allowedRevision(), stop: () => job.stop(), fail };
+}
+
+const minute = 60_000;
+
+it.each([
+  ['no mode', '', 5],
+  ['nothing to keep', 'periodic', 0],
+  ['no number of revisions', 'revision', 0],
+] as const)('with %s nothing is compacted', (_, mode, retention) => {
+  const t = run(mode, retention);
+  t.member.kv.currentRev = 1000;
+  t.clock.advance(600 * minute);
+  expect([t.compacted, t.allowed()]).toEqual([[], 0]);
+});
+
+describe('periodic', () => {
+  /** Lets minutes go by, each with ten revisions. */
+  const work = (t: ReturnType<typeof run>, minutes: number): void => {
+    for (let m = 1; m <= minutes; m++) {
+      t.member.kv.currentRev += 10;
+      t.clock.advance(minute);
+    }
+  };
+
+  it('allows what was current a period ago, on followers too, and goes on from there', () => {
+    const t = run('periodic', 10 * minute);
+    t.member.isLeader = false;
+    work(t, 9);
+    expect(t.allowed()).toBe(0);
+    work(t, 1);
+    expect(t.allowed()).toBe(1);
+    work(t, 20);
+    expect([t.allowed(), t.compacted]).toEqual([201, []]);
+    t.member.isLeader = true;
+    work(t, 1);
+    expect(t.compacted).toEqual([211]);
+  });
+
+  it('of more than an hour comes each hour, after the first period', () => {
+    const t = run('periodic', 120 * minute);
+    work(t, 119);
+    expect(t.compacted).toEqual([]);
+    work(t, 121);
+    expect(t.compacted).toEqual([1, 601, 1201]);
+  });
+
+  it('comes once when nothing is written', () => {
+    const t = run('periodic', 10 * minute);
+    t.clock.advance(60 * minute);
+    expect(t.compacted).toEqual([1]);
+  });
+
+  it('compacts to what was current a period ago, first after the period, then once each', () => {
+    const t = run('periodic', 10 * minute);
+    for (let m = 1; m <= 30; m++) {
+      t.member.kv.currentRev = 1 + m * 10;
+      t.clock.advance(minute);
+    }
+    expect(t.compacted).toEqual([1, 101, 201]);
+  });
+
+  it('tries again at the next sample after a failure, and rests on followers', () => {
+    const t = run('periodic', 10 * minute);
+    t.member.isLeader = false;
+    t.clock.advance(30 * minute);
+    expect(t.compacted).toEqual([]);
+    t.member.isLeader = true;
+    t.fail.on = true;
+    t.clock.advance(minute);
+    t.fail.on = false;
+    t.clock.advance(minute);
+    expect(t.compacted).toEqual([1]);
+    t.stop();
+    t.clock.advance(60 * minute);
+    expect(t.compacted).toEqual([1]);
+  });
+});
+
+describe('revision', () => {
+  it('keeps the newest, every five minutes', () => {
+    const t = run('revision', 100);
+    t.member.kv.currentRev = 50;
+    t.clock.advance(5 * minute);
+    t.member.kv.currentRev = 350;
+    t.clock.advance(5 * minute);
+    t.clock.advance(5 * minute);
+    expect(t.compacted).toEqual([250]);
+  });
+
+  it('begins with the first that is beyond those to keep, on the leader', () => {
+    const t = run('revision', 100);
+    const after = (currentRev: number): unknown[] => {
+      t.member.kv.currentRev = currentRev;
+      t.clock.advance(5 * minute);
+      return [t.allowed(), [...t.compacted]];
+    };
+    expect([after(50), after(100), after(101)]).toEqual([
+      [0, []],
+      [0, []],
+      [1, [1]],
+    ]);
+    t.member.isLeader = false;
+    expect(after(350)).toEqual([250, [1]]);
+  });
+});

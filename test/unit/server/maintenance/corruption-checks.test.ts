@@ -1,0 +1,124 @@
+// When the leader compares the members' content, and when a comparison tells nothing: it leads no more, or what it holds has moved on meanwhile.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
+import type { PeerHash } from '../../../../src/server/consensus/peer-transport.ts';
+import { CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
+import type { HashResult } from '../../../../src/server/mvcc/types.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+const own: HashResult = { hash: 7, hashRevision: 100, compactRevision: 50, bare: false };
+const peer = (change: Partial<PeerHash> = {}): PeerHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
+
+let clock: ManualClock;
+let member: { isLeader: boolean };
+let config: Record<string, unknown>;
+/** What this member's hash is, each time it is asked. */
+let hashes: (HashResult | undefined)[];
+let compactions: HashResult[];
+let peers: Map<bigint, PeerHash | undefined>;
+/** Revisions that others were asked for. */
+let asked: number[];
+let readFails: Status | undefined;
+/** Runs while the others answer. */
+let meanwhile: () => void;
+let alarms: bigint[];
+let monitor: CorruptionMonitor;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  [config, hashes, compactions, asked, alarms] = [{}, [own, own], [own], [], []];
+  [readFails, meanwhile] = [undefined, () => undefined];
+  peers = new Map([[2n, peer({ hash: 8 })]]);
+  const made = {
+    isLeader: true,
+    memberId: 1n,
+    log: silentLog,
+    clock,
+    config,
+    kv: {
+      hashByRev: (rev: number, done: (error: Status | undefined, result: HashResult | undefined) => void) => {
+        expect(rev, 'the newest').toBe(0);
+        const hash = hashes.shift();
+        done(hash === undefined ? errors.compacted : undefined, hash);
+      },
+      compactionHashes: () => compactions,
+    },
+    linearizableRead: (done: (error: Status | undefined) => void) => done(readFails),
+    propose: (request: { alarm: { memberID: bigint } }) => alarms.push(request.alarm.memberID),
+  };
+  member = made;
+  monitor = new CorruptionMonitor(made as unknown as MemberFacade, {
+    hashes: (rev, done) => {
+      asked.push(rev);
+      meanwhile();
+      done(peers);
+    },
+  });
+});
+
+describe('the newest revisions', () => {
+  it.each<[string, () => void, bigint[]]>([
+    ['a member that differs is blamed', () => undefined, [2n]],
+    ['one alarm is raised at a time', () => peers.set(3n, peer({ hash: 9, revision: 101 })), [2n]],
+    ['nobody is, when this member has no hash', () => (hashes = []), []],
+    ['nobody is, when this member has none afterwards', () => (hashes = [own]), []],
+    ['nobody is, when no quorum confirms the leader', () => (readFails = errors.timeout), []],
+    ['nobody is, when it leads no more', () => (meanwhile = () => (member.isLeader = false)), []],
+    ['nobody is, when one does not answer', () => peers.set(2n, undefined), []],
+  ])('%s', async (_, before, blamed) => {
+    before();
+    await monitor.checkNow();
+    expect(alarms).toEqual(blamed);
+  });
+
+  it.each<[string, Partial<HashResult>, bigint[]]>([
+    ['another hash of the same revision', { hash: 8 }, [1n]],
+    ['one of a later revision', { hash: 8, hashRevision: 101 }, []],
+    ['one after a compaction', { hash: 8, compactRevision: 51 }, []],
+  ])('a leader that has %s: %s', async (_, change, blamed) => {
+    peers = new Map([[2n, peer()]]);
+    hashes = [own, { ...own, ...change }];
+    await monitor.checkNow();
+    expect(alarms).toEqual(blamed);
+  });
+});
+
+describe('compactions', () => {
+  it('are looked at down to the first that tells something', async () => {
+    compactions = [30, 50, 40].map((hashRevision) => ({ ...own, hashRevision }));
+    await monitor.checkCompactions();
+    expect([asked, alarms]).toEqual([[50], [0n]]);
+  });
+
+  it('tell nothing to a member that leads no more', async () => {
+    meanwhile = () => (member.isLeader = false);
+    await monitor.checkCompactions();
+    expect(alarms).toEqual([]);
+  });
+});
+
+it('each check comes in its own time, on the leader, if it is wanted, until the stop', async () => {
+  const runFor = async (ms: number): Promise<number[]> => {
+    const end = clock.now + ms;
+    while (clock.turn(end - clock.now)) await new Promise((resolve) => setImmediate(resolve));
+    clock.now = end;
+    return asked.splice(0);
+  };
+  Object.assign(config, { corruptCheckTimeMs: 0, compactHashCheckEnabled: false, compactHashCheckTimeMs: 300 });
+  monitor.start();
+  expect(clock.turn()).toBe(false);
+  compactions = [{ ...own, hashRevision: 60 }];
+  config.compactHashCheckEnabled = true;
+  monitor.start();
+  expect(await runFor(300)).toEqual([60]);
+  monitor.stop();
+  expect(clock.turn()).toBe(false);
+  Object.assign(config, { corruptCheckTimeMs: 1, compactHashCheckEnabled: false });
+  monitor.start();
+  expect(await runFor(1)).toEqual([100]);
+  member.isLeader = false;
+  expect(await runFor(5)).toEqual([]);
+  monitor.stop();
+});

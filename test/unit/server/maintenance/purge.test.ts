@@ -1,0 +1,44 @@
+import { expect, it } from 'vitest';
+import { DiskError } from '../../../../src/base/disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { type PurgeOptions, startPurge } from '../../../../src/server/maintenance/purge.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+it('old segments and snapshots are looked for every half minute, each by its own limit', () => {
+  const clock = new ManualClock();
+  const purged: string[] = [];
+  const { stop } = startPurge({
+    config: { maxWals: 3, maxSnapshots: 5 },
+    clock,
+    log: silentLog,
+    wal: { purge: (keep: number) => purged.push(`${clock.now} wal ${keep}`) },
+    snapshotter: { purge: (keep: number) => purged.push(`${clock.now} snap ${keep}`) },
+    walDir: 'wal',
+    snapDir: 'snap',
+  } as unknown as PurgeOptions);
+  clock.turn();
+  clock.turn();
+  expect(purged).toEqual(['30000 snap 5', '30000 wal 3', '60000 snap 5', '60000 wal 3']);
+  stop();
+  expect(clock.turn()).toBe(false);
+});
+
+it('a disk that does not list its files now is asked again later', () => {
+  const clock = new ManualClock();
+  const warnings: unknown[] = [];
+  let listed = 0;
+  const list = (): void => {
+    if (++listed <= 2) throw new DiskError({ code: 'EMFILE', op: 'list', path: 'wal' });
+  };
+  startPurge({
+    config: { maxWals: 3, maxSnapshots: 5 },
+    clock,
+    log: { ...silentLog, warn: (text: string) => void warnings.push(text) },
+    wal: { purge: list },
+    snapshotter: { purge: list },
+  } as unknown as PurgeOptions);
+  clock.turn();
+  expect([listed, warnings.length]).toEqual([2, 2]);
+  clock.turn();
+  expect([listed, warnings.length]).toEqual([4, 2]);
+});

@@ -1,0 +1,191 @@
+// A row that cannot be read: who asks for it is told so, the member says whether it goes on, and all else goes on as before.
+import { describe, expect, test } from 'vitest';
+import { sweptVersions } from '../../../../src/server/mvcc/index-sweep.ts';
+import { DamagedRowError, type RangeResult, type ReadError } from '../../../../src/server/mvcc/types.ts';
+import { CorruptError, type KeyRange, type RowScan, type ScanOptions } from '../../../../src/store/backend.ts';
+import { bytes, decodeKv, eventText, everything, Harness, keyRange, query, rangeText, watchOptions } from './harness.ts';
+
+interface Damage {
+  readonly h: Harness;
+  /** What the member was told of. */
+  readonly told: CorruptError[];
+  /** Rows with this value cannot be read. */
+  value: string;
+}
+
+function setUp({ goesOn, ...options }: { readonly goesOn?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
+  const told: CorruptError[] = [];
+  const h = new Harness(goesOn === false ? options : { ...options, damaged: (error) => void told.push(error) });
+  const damage: Damage = { h, told, value: 'bad' };
+  const error = (): CorruptError => new CorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
+  const read = h.backend.read.bind(h.backend);
+  h.backend.read = (version) => {
+    const row = read(version);
+    if (decodeKv(row).value === damage.value) throw error();
+    return row;
+  };
+  const scan = h.backend.scan.bind(h.backend);
+  h.backend.scan = (from, to, { onCorrupt }: ScanOptions = {}): RowScan => {
+    const inner = scan(from, to);
+    return {
+      next() {
+        for (;;) {
+          const row = inner.next();
+          if (row === undefined || decodeKv(row.value)[row.tombstone ? 'key' : 'value'] !== damage.value) return row;
+          if (onCorrupt === undefined) throw error();
+          onCorrupt(error());
+        }
+      },
+      close: () => inner.close(),
+    };
+  };
+  return damage;
+}
+
+/** A sliced range, to its end. */
+function sliced(h: Harness, range: KeyRange): { error: ReadError | undefined; result: RangeResult | undefined } {
+  const answers: { error: ReadError | undefined; result: RangeResult | undefined }[] = [];
+  h.store.rangeSliced(query(range), { cancelled: false }, (error, result) => void answers.push({ error, result }));
+  h.clock.drain();
+  expect(answers).toHaveLength(1);
+  return answers[0] as (typeof answers)[0];
+}
+
+describe('a range', () => {
+  test.each([
+    ['of the key', keyRange('b')],
+    ['of all keys', everything],
+  ])('%s has no answer, and others do', (_, range) => {
+    const { h, told } = setUp();
+    for (const [key, value] of ['a1', 'bbad', 'c3'].map((t) => [t[0] as string, t.slice(1)] as const)) h.put(key, value);
+    expect(() => h.range(range)).toThrow(DamagedRowError);
+    expect(told.map((e) => e.message)).toEqual(['x.seg: offset 7: a wrong checksum']);
+    expect(sliced(h, range).error).toMatchObject({ code: 'damaged-row', cause: told[1] });
+    expect(rangeText(h.range(keyRange('c')))).toEqual(['c=3 4/4/1']);
+    // Nobody reads a row to count it.
+    expect(h.range(range, { countOnly: true }).count).toBe(range === everything ? 3 : 1);
+    expect(told).toHaveLength(2);
+  });
+
+  test('of many keys that meets it in a later turn lets a compaction go on', () => {
+    const { h, told } = setUp();
+    for (let i = 0; i < 500; i++) h.put(`k${String(i).padStart(3, '0')}`, i === 400 ? 'bad' : 'v');
+    h.clock.lookMs = 1;
+    expect(sliced(h, everything)).toMatchObject({ error: { code: 'damaged-row' }, result: undefined });
+    expect(told).toHaveLength(1);
+    h.clock.lookMs = 0;
+    h.compact(400);
+    expect(h.store.compactRev).toBe(400);
+  });
+
+  test('ends the member that cannot go on; and an error of another kind is none of a row', () => {
+    const { h } = setUp({ goesOn: false });
+    h.put('a', 'bad');
+    expect(() => h.range(keyRange('a'))).toThrow(CorruptError);
+    expect(() => sliced(h, keyRange('a'))).toThrow(CorruptError);
+    const other = setUp();
+    other.h.put('a', '1');
+    other.h.backend.read = () => {
+      throw new RangeError('out of bounds');
+    };
+    expect(() => other.h.range(keyRange('a'))).toThrow(RangeError);
+    expect(other.told).toEqual([]);
+  });
+});
+
+describe('a write', () => {
+  test('heals the key: it begins anew', () => {
+    const { h, told } = setUp();
+    h.put('a', '1');
+    h.put('a', 'bad');
+    h.put('a', '2');
+    expect(rangeText(h.range(keyRange('a')))).toEqual(['a=2 4/4/2']);
+    expect(told).toHaveLength(1);
+    h.put('a', '3');
+    expect(rangeText(h.range(keyRange('a')))).toEqual(['a=3 4/5/3']);
+  });
+
+  test('that reads it first fails; behind its first write the txn takes effect as a whole, and its answer is the damage', () => {
+    const { h } = setUp();
+    h.put('a', 'bad');
+    h.txn((t) => {
+      expect(() => t.range(query(keyRange('a')))).toThrow(DamagedRowError);
+      expect(t.damaged).toBeUndefined();
+      t.put(bytes('b'), bytes('1'), 0n);
+      expect(t.range(query(keyRange('a')))).toEqual({ kvs: [], count: 0, rev: 3 });
+      expect(t.damaged).toBeInstanceOf(DamagedRowError);
+      // Other errors are its caller's.
+      expect(() => t.range(query(keyRange('a'), { rev: 9 }))).toThrow('');
+      t.put(bytes('c'), bytes('1'), 0n);
+    });
+    expect(h.range(everything, { countOnly: true }).count).toBe(3);
+  });
+});
+
+describe.each([
+  ['of a large store', 0],
+  ['with a hash', Infinity],
+])('a compaction %s removes it', (_, hashedKeysMax) => {
+  test.each([
+    ['written', ['put']],
+    ['deleted', ['delete']],
+    ['deleted and written', ['delete', 'put']],
+    ['compacted and written', ['compact', 'put']],
+  ])('when its key was %s', (_, steps) => {
+    const { h } = setUp({ hashedKeysMax });
+    h.put('b', '1');
+    h.put('b', '2');
+    h.put('a', 'bad');
+    for (const step of steps) {
+      if (step === 'put') h.put('a', 'healed');
+      else if (step === 'delete') h.delete('a');
+      else h.compact(h.store.currentRev);
+    }
+    h.put('b', '3');
+    h.compact(h.store.currentRev);
+    expect(h.backend.rowCount).toBe(steps.includes('put') ? 2 : 1);
+    expect(rangeText(h.range(everything))).toHaveLength(h.backend.rowCount);
+  });
+
+  test.each(['left', 'written', 'written after the revision', 'compacted'])('when it is a tombstone, and its key was %s', (then) => {
+    const { h } = setUp({ hashedKeysMax });
+    // The versions of the key lie in two steps of the walk through the index.
+    for (let i = 0; i < sweptVersions - 1; i++) h.put(`a${i}`, '1');
+    h.put('bad', 'old');
+    h.delete('bad');
+    if (then === 'written') h.put('bad', 'new');
+    if (then === 'compacted') {
+      h.compact(h.store.currentRev);
+      expect(h.backend.latest(bytes('bad'))?.tombstone).toBe(true);
+    }
+    h.put('c', '1');
+    const rev = h.store.currentRev;
+    if (then === 'written after the revision') h.put('bad', 'new');
+    const before = rangeText(h.range(everything));
+    h.compact(rev);
+    expect(rangeText(h.range(everything))).toEqual(before);
+    expect(h.backend.rowCount).toBe(before.length);
+  });
+});
+
+test('a watcher gets the event without the former value', () => {
+  const { h, told } = setUp();
+  const events: string[] = [];
+  const stream = h.store.watchers.open((d) => (events.push(...d.events.map(eventText)), true));
+  stream.watch(watchOptions(everything, { prevKv: true }), 0);
+  h.put('a', 'bad');
+  h.put('b', '1');
+  h.delete('a');
+  h.put('b', '2');
+  expect(events).toEqual(['a=bad@2', 'b=1@3', '-a@4', 'b=2@5(1)']);
+  expect(told).toHaveLength(1);
+});
+
+test('a hash has no answer, and leaves no scan open', () => {
+  const { h, told } = setUp();
+  h.put('a', 'bad');
+  const answers: unknown[] = [];
+  h.store.hashByRev(0, (error, hash) => answers.push([error?.code, hash]));
+  h.clock.drain();
+  expect([answers, told.length, h.backend.openScans]).toEqual([[['damaged-row', undefined]], 1, 0]);
+});

@@ -1,0 +1,31 @@
+// A long read at an old revision is whole, though that revision is compacted while it runs: a compaction waits for the readers before it.
+import { expect, test } from 'vitest';
+import { CompactedError } from '../../../../src/server/mvcc/types.ts';
+import { everything, Harness, query } from './harness.ts';
+
+test('a range that began before a compaction has every key', () => {
+  const h = new Harness({ compactionBatchRows: 50 });
+  const keys = 600;
+  const fill = (value: string): void => {
+    for (let i = 0; i < keys; i++) h.put(`k${String(i)}`, value);
+  };
+  fill('old');
+  const old = h.store.currentRev;
+  fill('new');
+  // Each look at the clock costs so much that a slice ends after a few keys.
+  h.clock.lookMs = 3;
+  const counts: (number | undefined)[] = [];
+  for (let i = 0; i < 3; i++)
+    h.store.rangeSliced({ ...query(everything), rev: old }, { cancelled: false }, (error, result) => {
+      expect(error).toBeUndefined();
+      counts.push(result?.kvs.length);
+    });
+  expect(counts).toEqual([]);
+  let compacted = false;
+  h.store.compact(h.store.currentRev, () => (compacted = true));
+  // Both go on: neither the readers' turns nor the pauses between batches of the compaction come first.
+  while (h.clock.turn() || h.clock.fire()) h.clock.fire();
+  expect(compacted).toBe(true);
+  expect(counts).toEqual([keys, keys, keys]);
+  expect(() => h.range(everything, { rev: old })).toThrow(CompactedError);
+});

@@ -1,0 +1,43 @@
+// Long work leaves the loop to others every two milliseconds, and looks at the clock only now and then.
+import { describe, expect, it } from 'vitest';
+import { runSliced, SliceBudget } from '../../../../src/server/mvcc/slices.ts';
+import { TestClock } from './test-clock.ts';
+
+describe('a slice', () => {
+  /** Rows of this size until the slice is over. */
+  const rowsOf = (bytes: number, until = 0): number => {
+    const budget = new SliceBudget(new TestClock(), until);
+    for (let rows = 1; ; rows++) if (rows > 1000 || budget.spend(bytes)) return rows;
+  };
+
+  it.each([
+    [0, 32],
+    [2047, 32],
+    [2048, 16],
+    [100_000, 1],
+  ])('looks at the clock after rows of %i bytes: %i of them', (bytes, rows) => {
+    expect(rowsOf(bytes)).toBe(rows);
+  });
+
+  it('goes on while there is time, and ends with it', () => {
+    const clock = new TestClock();
+    const now = clock.mono();
+    expect(rowsOf(0, Infinity)).toBeGreaterThan(1000);
+    expect([new SliceBudget(clock, now + 1).isSpent(), new SliceBudget(clock, now).isSpent()]).toEqual([false, true]);
+    // The next look comes as many rows later.
+    const budget = new SliceBudget(clock, now);
+    const looks = Array.from({ length: 96 }, () => budget.spend(0)).flatMap((over, i) => (over ? [i + 1] : []));
+    expect(looks).toEqual([32, 64, 96]);
+  });
+});
+
+it('the first slice runs at once, each further one in a turn of its own, for two milliseconds', () => {
+  const clock = new TestClock();
+  const given: number[] = [];
+  runSliced(clock, { slice: (until) => (given.push(until - clock.mono()), given.length === 3) });
+  expect([given, clock.deferredCount]).toEqual([[2], 1]);
+  clock.turn();
+  expect([given, clock.deferredCount]).toEqual([[2, 2], 1]);
+  clock.turn();
+  expect([given, clock.idle]).toEqual([[2, 2, 2], true]);
+});

@@ -1,0 +1,465 @@
+// Revisions that are written, or told of, in several turns, and what a receiver does while it is told.
+import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { untoldBytesMax, untoldChangesMax } from '../../../../src/server/mvcc/announcer.ts';
+import { victimRetryMs, waitingProgressMax } from '../../../../src/server/mvcc/watch-hub.ts';
+import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
+import { bytes, eventText, everything, Harness, keyRange, watchOptions } from './harness.ts';
+
+let h: Harness;
+/** Events of each watcher, by its stream and id. */
+let got: Map<string, string[]>;
+/** Streams that take nothing. */
+let full: Set<string>;
+beforeEach(() => {
+  h = new Harness();
+  [got, full] = [new Map(), new Set()];
+});
+
+const open = (name: string, also: () => void = () => undefined): WatchStream =>
+  h.store.watchers.open((d) => {
+    if (full.has(name)) return false;
+    const key = `${name}${d.watcher.id}`;
+    got.set(key, [...(got.get(key) ?? []), ...d.events.map(eventText)]);
+    also();
+    return true;
+  });
+const watch = (stream: WatchStream, more: object = {}, range = everything): void => void stream.watch(watchOptions(range, more), 0);
+const many = (n: number): string[] => Array.from({ length: n }, (_, i) => `k${String(i).padStart(4, '0')}`);
+
+describe('a revision that is written in several turns', () => {
+  test.each([true, false])('is told as a whole, also to who came meanwhile; somebody was there before: %s', (before) => {
+    const stream = open('a');
+    if (before) watch(stream);
+    const txn = h.store.write();
+    txn.put(bytes('x'), bytes('1'), 0n);
+    h.store.pauseWrite();
+    const late = open('b');
+    watch(late);
+    // One that waits for a later revision misses nothing.
+    watch(late, { startRev: 5 });
+    txn.put(bytes('y'), bytes('2'), 0n);
+    h.store.pauseWrite();
+    txn.end();
+    h.clock.drain();
+    h.put('z', '3');
+    const all = ['x=1@2', 'y=2@2', 'z=3@3'];
+    expect([got.get('a0'), got.get('b0'), got.get('b1')]).toEqual([before ? all : undefined, all, undefined]);
+    h.put('z', '4');
+    h.put('z', '5');
+    expect(got.get('b1')).toEqual(['z=5@5']);
+  });
+
+  test('and changes nothing after all leaves everybody as they were', () => {
+    const txn = h.store.write();
+    h.store.pauseWrite();
+    const stream = open('a');
+    watch(stream);
+    txn.end();
+    expect([h.store.watchers.isHeld, stream.progressRev > 0]).toEqual([false, true]);
+    h.put('a', '1');
+    expect(got.get('a0')).toEqual(['a=1@2']);
+    h.store.pauseWrite();
+    expect(h.store.watchers.isHeld).toBe(false);
+  });
+});
+
+test.each([63, 64, 65, 200])('%i changes of one revision come in order, in one delivery', (n) => {
+  let deliveries = 0;
+  watch(open('a', () => deliveries++));
+  const keys = many(n);
+  h.txn((t) => {
+    for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
+  });
+  expect([got.get('a0'), deliveries]).toEqual([keys.map((key) => `${key}=v@2`), 1]);
+  h.delete('k', 'l');
+  expect([got.get('a0')?.slice(n), deliveries]).toEqual([keys.map((key) => `-${key}@3`), 2]);
+});
+
+test('very many events leave the loop to others, and everybody has them soon', () => {
+  const stream = open('a');
+  for (let i = 0; i < 5; i++) watch(stream);
+  const keys = many(1000);
+  // Each look at the clock takes longer than a turn should.
+  h.clock.lookMs = 3;
+  h.txn((t) => {
+    for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
+  });
+  h.clock.lookMs = 0;
+  expect([got.size, h.store.watchers.owesEvents]).toEqual([0, true]);
+  h.clock.settle();
+  expect([...got.values()].map((events) => events.length)).toEqual([1000, 1000, 1000, 1000, 1000]);
+  expect(h.store.watchers).toMatchObject({ pendingEvents: 0, slowWatcherCount: 0 });
+});
+
+test('a transaction for very many watchers is matched in several turns', () => {
+  const streams = [open('a'), open('b')];
+  for (let i = 0; i < 200; i++) for (const stream of streams) watch(stream);
+  const keys = many(10);
+  h.clock.lookMs = 3;
+  h.txn((t) => {
+    for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
+  });
+  // A watcher that is new has the revision behind it, and one that ends hears nothing more.
+  watch(streams[0] as WatchStream);
+  streams[1]?.cancel(7);
+  let turns = 0;
+  while (h.store.watchers.owesEvents) {
+    h.clock.turn();
+    turns++;
+  }
+  expect(turns).toBeGreaterThan(10);
+  h.clock.lookMs = 0;
+  h.clock.settle();
+  expect([got.size, got.has('a200'), got.has('b7')]).toEqual([399, false, false]);
+  for (const events of got.values()) expect(events).toEqual(keys.map((key) => `${key}=v@2`));
+});
+
+test('a transaction does not wait until the watchers of a closed stream are removed', () => {
+  const [closing, stream] = [open('a'), open('b')];
+  for (let i = 0; i < 6400; i++) watch(closing, {}, keyRange(`other${i}`));
+  watch(stream);
+  // Each look at the clock takes longer than a turn should.
+  h.clock.lookMs = 3;
+  closing.close();
+  h.txn((t) => {
+    for (const key of many(2)) t.put(bytes(key), bytes('v'), 0n);
+  });
+  for (let turns = 0; turns < 3; turns++) h.clock.turn();
+  expect([h.store.watchers.owesEvents, h.store.watchers.watcherCount > 1000]).toEqual([false, true]);
+  h.clock.settle();
+  expect(got.get('b0')).toEqual(['k0000=v@2', 'k0001=v@2']);
+});
+
+describe('more watchers of a key than one turn can tell', () => {
+  const put = (value: string, lookMs = 3): void => {
+    // Each look at the clock takes longer than a turn should.
+    h.clock.lookMs = lookMs;
+    h.put('k', value);
+    h.clock.lookMs = 0;
+  };
+
+  test('are told in later turns, of each change once and in order', () => {
+    const streams = [open('a'), open('b')];
+    for (let i = 0; i < 200; i++) for (const stream of streams) watch(stream);
+    put('1');
+    const told = got.size;
+    expect(told).toBeGreaterThan(0);
+    expect(told).toBeLessThan(400);
+    expect(streams.every((stream) => stream.progressRev > 0)).toBe(false);
+    put('2');
+    put('3');
+    h.clock.drain();
+    expect(got.size).toBe(400);
+    for (const events of got.values()) expect(events).toEqual(['k=1@2', 'k=2@3', 'k=3@4']);
+    expect(streams.map((stream) => stream.progressRev > 0)).toEqual([true, true]);
+  });
+
+  test('have what is written meanwhile in one delivery, after others had their time', () => {
+    const deliveries: string[][] = [];
+    const stream = h.store.watchers.open((d) => {
+      if (d.watcher.id === 7) deliveries.push(d.events.map(eventText));
+      return true;
+    });
+    for (let i = 0; i < 200; i++) watch(stream);
+    put('1', 10);
+    for (const value of ['2', '3', '4']) h.put('k', value);
+    h.clock.drain();
+    // The announcer rests: only time lets it go on.
+    expect([deliveries, h.store.watchers.owesEvents]).toEqual([[['k=1@2']], true]);
+    h.put('k', '5');
+    h.clock.settle();
+    expect(deliveries).toEqual([['k=1@2'], ['k=2@3', 'k=3@4', 'k=4@5', 'k=5@6']]);
+    h.put('k', '6');
+    expect(deliveries.at(-1)).toEqual(['k=6@7']);
+  });
+
+  test.each([
+    ['changes', untoldChangesMax, 'v'],
+    ['bytes', 4, 'v'.repeat(untoldBytesMax / 4)],
+  ])('make writers wait when too many %s wait for them', (_, puts, value) => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    put('1');
+    for (let i = 1; i < puts; i++) h.put('k', value);
+    expect(h.store.watchers.mustWait).toBe(false);
+    h.put('k', value);
+    expect(h.store.watchers.mustWait).toBe(true);
+    // One who cannot wait writes nevertheless, and nothing is lost.
+    h.put('k', 'last');
+    h.clock.settle();
+    expect(h.store.watchers.mustWait).toBe(false);
+    expect([...got.values()].map((events) => events.length)).toEqual(new Array(200).fill(puts + 2));
+    expect(got.get('a0')?.at(-1)).toBe(`k=last@${puts + 3}`);
+  });
+
+  test('have large former values in several deliveries, also when one is refused', () => {
+    const deliveries: string[][] = [];
+    const stream = h.store.watchers.open((d) => {
+      if (d.watcher.id !== 7) return true;
+      deliveries.push(d.events.map((e) => `${e.type} ${e.modRev}`));
+      return deliveries.length !== 3;
+    });
+    for (let i = 0; i < 5; i++) h.put(`large${i}`, 'v'.repeat(400_000));
+    for (let i = 0; i < 200; i++) stream.watch(watchOptions(everything, { prevKv: true }), 0);
+    put('1', 10);
+    for (let i = 0; i < 5; i++) h.delete(`large${i}`);
+    h.clock.settle();
+    expect(deliveries).toEqual([
+      ['put 7'],
+      ['delete 8', 'delete 9'],
+      ['delete 10', 'delete 11'],
+      ['delete 10', 'delete 11'],
+      ['delete 12'],
+    ]);
+  });
+
+  test('have a large revision in a delivery of its own, which earlier ones do not enlarge', () => {
+    const deliveries: number[][] = [];
+    const stream = h.store.watchers.open((d) => {
+      if (d.watcher.id === 7) deliveries.push(d.events.map((e) => e.modRev));
+      return true;
+    });
+    for (let i = 0; i < 3; i++) h.put(`large${i}`, 'v'.repeat(400_000));
+    for (let i = 0; i < 200; i++) watch(stream, { prevKv: true });
+    put('1', 10);
+    h.put('k', '2');
+    const txn = h.store.write();
+    txn.deleteRange(keyRange('large', 'largf'));
+    txn.end();
+    h.put('k', '3');
+    h.put('k', '4');
+    h.clock.settle();
+    expect(deliveries).toEqual([[5], [6], [7, 7, 7], [8, 9]]);
+  });
+
+  test('get the former values, although a compaction follows before they are told', () => {
+    const stream = open('a');
+    h.put('k', '0');
+    for (let i = 0; i < 200; i++) watch(stream, { prevKv: true });
+    put('1', 10);
+    h.put('k', '2');
+    h.delete('k');
+    h.compact(5);
+    h.clock.settle();
+    expect(got.size).toBe(200);
+    for (const events of got.values()) expect(events).toEqual(['k=1@3(0)', 'k=2@4(1)', '-k@5(2)']);
+    expect(h.store.stats.compactedRows).toBe(3);
+  });
+
+  test('are told without a rest while writers wait for them', () => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    const other = open('b');
+    watch(other, {}, keyRange('other'));
+    put('1', 10);
+    const progress = new Set([other.progressRev]);
+    for (let i = 0; i < untoldChangesMax; i++) h.put('k', 'v');
+    expect(h.store.watchers.mustWait).toBe(true);
+    h.clock.lookMs = 1;
+    while (h.clock.turn()) progress.add(other.progressRev);
+    expect(h.store.watchers.mustWait).toBe(false);
+    // Progress follows round by round.
+    expect([...progress]).toEqual([1, 2, untoldChangesMax + 2]);
+  });
+
+  test('leave the loop to others, and get progress that includes the change only if they have it', () => {
+    const [a, b] = [open('a'), open('b')];
+    for (const stream of [a, b]) for (let i = 0; i < 200; i++) watch(stream);
+    put('1');
+    expect(h.store.watchers).toMatchObject({ owesEvents: true, mustWait: false, pendingEvents: 0 });
+    // Progress does not say that they have the change, unless they have.
+    expect([a, b].map((stream) => [stream.blocked, stream.progressRev])).toEqual([
+      [false, 0],
+      [false, 1],
+    ]);
+    const told = [a, b].map((stream) => {
+      const deliver = vi.spyOn(stream, 'deliver');
+      expect(stream.requestProgress(0)).toBe(true);
+      return deliver.mock.lastCall?.[0].rev;
+    });
+    expect(told).toEqual([2, 1]);
+    b.cancel(7);
+    h.clock.drain();
+    expect([h.store.watchers.owesEvents, a.progressRev > 0, b.progressRev > 0, got.size, got.has('b7')]).toEqual([
+      false,
+      true,
+      true,
+      399,
+      false,
+    ]);
+    for (const events of got.values()) expect(events).toEqual(['k=1@2']);
+  });
+
+  test('do not delay the progress of other keys, which never goes back', () => {
+    const [crowd, other] = [open('a'), open('b')];
+    for (let i = 0; i < 200; i++) watch(crowd);
+    watch(other, {}, keyRange('a', 'k'));
+    put('1', 10);
+    h.put('k', '2');
+    const answers: number[] = [];
+    h.store.watchers.askProgress(other, (rev) => answers.push(rev));
+    expect([answers, other.progressRev, h.store.watchers.toldRev]).toEqual([[3], 3, 1]);
+    h.put('b', '3');
+    h.clock.settle();
+    expect([answers, got.get('b0')]).toEqual([[3], ['b=3@4']]);
+  });
+
+  test('get the answer to a progress request after the events before it, while writes go on', () => {
+    const [stream, closed] = [open('a'), open('b')];
+    for (let i = 0; i < 200; i++) watch(stream);
+    watch(closed);
+    const answers: [rev: number, events: number | undefined][] = [];
+    const ask = (of: WatchStream): void => h.store.watchers.askProgress(of, (rev) => answers.push([rev, got.get('a199')?.length]));
+    put('1', 10);
+    ask(stream);
+    h.put('k', '2');
+    ask(closed);
+    closed.close();
+    for (let i = 0; i < 100; i++) ask(stream);
+    expect(answers).toEqual([]);
+    h.clock.settle();
+    expect(answers).toEqual([[2, 1], ...new Array<number[]>(waitingProgressMax - 1).fill([3, 2])]);
+  });
+
+  test('get the answer to a progress request although a watcher is added after a later write', () => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    const answers: [rev: number, events: number | undefined][] = [];
+    put('1', 10);
+    h.store.watchers.askProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
+    h.put('k', '2');
+    watch(stream);
+    h.clock.settle();
+    expect(answers).toEqual([[3, 2]]);
+  });
+
+  test('get no progress answer before its events when a writer does not wait for them', () => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    const answers: [rev: number, events: number | undefined][] = [];
+    put('1', 10);
+    h.put('k', 'v'.repeat(untoldBytesMax));
+    h.store.watchers.askProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
+    h.put('k', '3');
+    h.clock.settle();
+    expect(answers).toEqual([[4, 3]]);
+  });
+
+  test('keep the order when the store does not wait for them', () => {
+    const stream = open('a');
+    for (let i = 0; i < 400; i++) watch(stream);
+    put('1');
+    expect(h.store.watchers.owesEvents).toBe(true);
+    h.txn((t) => {
+      for (const key of many(100)) t.put(bytes(key), bytes('v'), 0n);
+    });
+    h.clock.drain();
+    const all = ['k=1@2', ...many(100).map((key) => `${key}=v@3`)];
+    expect(got.size).toBe(400);
+    for (const events of got.values()) expect(events).toEqual(all);
+  });
+
+  test('may be cancelled, or closed, before their turn comes', () => {
+    const stream = open('a');
+    const other = open('b');
+    for (let i = 0; i < 200; i++) watch(stream);
+    for (let i = 0; i < 200; i++) watch(other);
+    put('1');
+    expect([got.has('a199'), got.has('b0')]).toEqual([false, false]);
+    stream.cancel(199);
+    other.close();
+    h.clock.settle();
+    expect([got.size, got.has('a199'), got.has('b0')]).toEqual([199, false, false]);
+    expect(h.store.watchers).toMatchObject({ watcherCount: 199, pendingEvents: 0, slowWatcherCount: 0 });
+  });
+
+  test('wait for a receiver that is full meanwhile', () => {
+    const stream = open('a');
+    for (let i = 0; i < 200; i++) watch(stream);
+    put('1');
+    const told = got.size;
+    full.add('a');
+    h.clock.drain();
+    expect(got.size).toBe(told);
+    full.clear();
+    stream.resume();
+    h.clock.settle();
+    expect(got.size).toBe(200);
+  });
+});
+
+describe('a receiver that refused', () => {
+  test('is asked again after ten milliseconds, and as often until it takes something', () => {
+    watch(open('a'));
+    full.add('a');
+    h.put('k', '1');
+    const start = h.clock.mono();
+    for (let i = 1; i <= 3; i++) {
+      expect(h.clock.fire()).toBe(true);
+      expect(h.clock.mono()).toBe(start + i * victimRetryMs);
+    }
+    full.clear();
+    h.clock.fire();
+    expect([got.get('a0'), h.clock.idle]).toEqual([['k=1@2'], true]);
+  });
+
+  test('may cancel the watcher of what it takes at last', () => {
+    const stream = open('a', () => stream.cancel(0));
+    watch(stream);
+    watch(stream);
+    full.add('a');
+    h.put('k', '1');
+    full.clear();
+    stream.resume();
+    h.clock.settle();
+    expect([got.get('a0'), got.get('a1')]).toEqual([['k=1@2'], ['k=1@2']]);
+    expect(h.store.watchers).toMatchObject({ watcherCount: 1, pendingEvents: 0, slowWatcherCount: 0 });
+    expect([stream.size, stream.progressRev > 0]).toEqual([1, true]);
+  });
+
+  test('is tried with the others at once when all that was kept for it is cancelled', () => {
+    const stream = open('a');
+    watch(stream);
+    watch(stream);
+    full.add('a');
+    h.put('k', '1');
+    watch(stream, { startRev: 1 });
+    full.clear();
+    stream.cancel(0);
+    h.clock.drain();
+    // What was kept for the second comes first.
+    expect([stream.blocked, got.size]).toEqual([true, 0]);
+    stream.cancel(1);
+    h.clock.drain();
+    expect([stream.blocked, [...got]]).toEqual([false, [['a2', ['k=1@2']]]]);
+  });
+
+  test('costs nothing once its store is closed', () => {
+    watch(open('a'));
+    watch(open('b'), { startRev: 1 });
+    full.add('a');
+    h.put('k', '1');
+    h.store.close();
+    expect(h.store.watchers).toMatchObject({ streamCount: 0, watcherCount: 0, pendingEvents: 0 });
+    h.clock.drain();
+    expect([h.clock.idle, h.backend.openScans, got.size]).toEqual([true, 0, 0]);
+  });
+});
+
+test('ids are told apart by stream, and progress is that of one watcher', () => {
+  const [a, b] = [open('a'), open('b')];
+  watch(a);
+  watch(b, {}, keyRange('x'));
+  watch(b, { startRev: 9 });
+  h.put('k', '1');
+  got.clear();
+  expect([a.requestProgress(0), b.requestProgress(0), b.requestProgress(1), b.progressRev > 0]).toEqual([true, true, false, false]);
+  expect([...got]).toEqual([
+    ['a0', []],
+    ['b0', []],
+  ]);
+  full.add('a');
+  expect(a.requestProgress(0)).toBe(false);
+  // Refused progress is not kept.
+  expect([a.blocked, h.store.watchers.pendingEvents]).toEqual([false, 0]);
+});

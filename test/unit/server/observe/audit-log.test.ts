@@ -1,0 +1,284 @@
+// `--audit-log`: what a line says of a call, which calls have one, and what is never in it.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { DeleteRangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Auth, Cluster, KV, Lease, Lock, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
+import type { Codec, Init } from '../../../../src/api/proto-io.ts';
+import { Code } from '../../../../src/api/status.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { AuditLog } from '../../../../src/server/observe/audit-log.ts';
+import { type HandledCall, type MethodObserver, silentObserver } from '../../../../src/wire/observer.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+
+type Entry = Readonly<Record<string, unknown>>;
+
+let lines: string[];
+beforeEach(() => {
+  lines = [];
+});
+const entries = (): Entry[] => lines.map((line) => JSON.parse(line) as Entry);
+const clock = Object.assign(new TestClock(), { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
+const audit = (...prefixes: string[]): AuditLog => new AuditLog({ clock, prefixes, write: (line) => void lines.push(line) });
+const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false };
+
+/** Ends a call; the line about it, if there is one. */
+function ended<Req, Res>(
+  log: AuditLog,
+  method: MethodDef<Req, Res>,
+  request: Init<Req>,
+  more: Partial<HandledCall> & { readonly revision?: number; readonly code?: Code } = {},
+): Entry | undefined {
+  lines = [];
+  const { revision, code = Code.OK, ...rest } = more;
+  const requestBytes = (method.request as Codec<Req>).encode(request);
+  const answer =
+    revision === undefined ? undefined : [(method.response as Codec<Res>).encode({ header: { revision } } as unknown as Init<Res>)];
+  const call = { method, peer, request: method.request.decode(requestBytes), requestBytes, answer, user: 'alice', ...rest };
+  log
+    .over(silentObserver)
+    .method(method as unknown as MethodDef)
+    .handled(call as unknown as HandledCall, code, 1);
+  expect(lines.length).toBeLessThan(2);
+  return entries()[0];
+}
+
+it('a line says who did what from where, when, and what came of it', () => {
+  expect(ended(audit(), KV.put, { key: utf8('a'), value: utf8('secret'), lease: 31n }, { revision: 42 })).toEqual({
+    ts: '2026-01-02T03:04:05.000000Z',
+    user: 'alice',
+    address: '10.0.0.1:5',
+    call: 'KV/Put',
+    keys: [{ key: 'a' }],
+    lease: '1f',
+    'at-revision': 42,
+    outcome: 'OK',
+  });
+  expect(lines[0]).toMatch(/^[^\n]*\n$/);
+  expect(lines[0]).not.toContain('secret');
+});
+
+it('a caller without a user is known by its certificate, by JSON too', () => {
+  const certified = { ...peer, commonName: 'apiserver' };
+  const put = (more: Partial<HandledCall>): Entry | undefined => ended(audit(), KV.put, { key: utf8('a') }, more);
+  expect(put({ peer: certified, user: undefined })).toMatchObject({ certificate: 'apiserver', address: '10.0.0.1:5' });
+  expect(put({ peer: { ...peer, viaGateway: true, holder: 'apiserver' }, user: undefined })).toMatchObject({ certificate: 'apiserver' });
+  expect(put({ peer: certified, user: 'alice' })).toMatchObject({ user: 'alice', certificate: 'apiserver' });
+  for (const alone of [
+    { ...peer, commonName: 'alice' },
+    { ...peer, commonName: '' },
+  ])
+    expect(put({ peer: alone, user: 'alice' })).not.toHaveProperty('certificate');
+});
+
+it('a client behind a proxy is named as the proxy says', () => {
+  const metadata = new Map([['x-forwarded-for', ['10.0.0.9, 10.0.0.8:77']]]);
+  expect(ended(audit(), KV.put, { key: utf8('a') }, { metadata })).toMatchObject({
+    address: '10.0.0.1:5',
+    'forwarded-for': '10.0.0.9, 10.0.0.8:77',
+  });
+});
+
+it('a call that failed has its reason; one that its caller gave up is canceled', () => {
+  const failure = { code: Code.PermissionDenied, message: 'etcdserver: permission denied' };
+  expect(ended(audit(), KV.range, { key: utf8('a') }, { code: failure.code, failure })).toMatchObject({ outcome: failure.message });
+  const canceled = ended(audit(), KV.range, {}, { code: Code.Canceled, request: undefined });
+  expect(canceled).toMatchObject({ call: 'KV/Range', outcome: 'canceled' });
+  expect(canceled).not.toHaveProperty('keys');
+  expect(canceled).not.toHaveProperty('at-revision');
+});
+
+it('a put that keeps the lease of its key does not look like one that ends it', () => {
+  const requestPut = { key: utf8('a'), ignoreLease: true };
+  expect(ended(audit(), KV.put, requestPut)).toMatchObject({ lease: 'kept' });
+  const answer = [TxnResponse.encode({ succeeded: true, responses: [{ responsePut: {} }] })];
+  expect(ended(audit(), KV.txn, { success: [{ requestPut }] }, { answer })).toMatchObject({ written: [{ key: 'a', lease: 'kept' }] });
+});
+
+it('ids are hexadecimal, names are as they are, and passwords are left out', () => {
+  expect(ended(audit(), Lease.leaseGrant, { ID: 0xabcn, TTL: 60 })).toMatchObject({ ID: 'abc', TTL: 60 });
+  expect(ended(audit(), Cluster.memberUpdate, { ID: 0xan, peerURLs: ['http://a:1'] })).toMatchObject({ ID: 'a', peerURLs: ['http://a:1'] });
+  ended(audit(), Auth.userAdd, { name: 'bob', password: 'geheim' });
+  expect(entries()[0]).toMatchObject({ user: 'alice', name: 'bob' });
+  expect(lines[0]).not.toContain('geheim');
+  // Who logs in is known by the name that is given.
+  expect(ended(audit(), Auth.authenticate, { name: 'bob', password: 'geheim' }, { user: undefined })).toMatchObject({ user: 'bob' });
+});
+
+it('the answer’s revision is in its header, whatever else the answer is', () => {
+  const revisionOf = (answer: Uint8Array[]): unknown => ended(audit(), KV.put, { key: utf8('a') }, { answer })?.['at-revision'];
+  const header = [0x0a, 2, 0x18, 7];
+  for (const rest of [[], [0x12, 3, 0x0a, 1, 0x61]]) expect(revisionOf([Uint8Array.from([...header, ...rest])])).toBe(7);
+  // A store that nobody has written to stands at 1.
+  expect(revisionOf([Uint8Array.of(0x0a, 2, 0x18, 1)])).toBe(1);
+  const others = [[], [0x0a], [0x12, 2, 0x18, 7], header.slice(0, 3), [0x0a, 200, 1, ...header]];
+  for (const bytes of others) expect(revisionOf([Uint8Array.from(bytes)]), String(bytes)).toBeUndefined();
+  expect(revisionOf([])).toBeUndefined();
+});
+
+describe('keys', () => {
+  const put = (key: string): object => ({ requestPut: { key: utf8(key) } });
+
+  it('of a transaction are those of its conditions and of both branches, also of inner ones', () => {
+    const request = {
+      compare: [{ key: utf8('c') }],
+      success: [put('s'), { requestRange: { key: utf8('r'), rangeEnd: utf8('s') } }, { requestTxn: { failure: [put('inner')] } }],
+      failure: [{ requestDeleteRange: { key: utf8('d') } }, {}],
+    };
+    expect(ended(audit(), KV.txn, request)?.['keys']).toEqual([
+      { key: 'c' },
+      { key: 's' },
+      { key: 'r', range_end: 's' },
+      { key: 'inner' },
+      { key: 'd' },
+    ]);
+  });
+
+  it.each([
+    [100, undefined],
+    [101, 1],
+  ])('%i of a transaction: so many are not named: %s', (count, more) => {
+    const entry = ended(audit(), KV.txn, { success: Array.from({ length: count }, (_, i) => put(`k${i}`)) });
+    expect([(entry?.['keys'] as unknown[]).length, entry?.['more-keys']]).toEqual([100, more]);
+  });
+
+  it('of a permission are those that it is for', () => {
+    const perm = { key: utf8('a'), rangeEnd: utf8('b') };
+    expect(ended(audit(), Auth.roleGrantPermission, { name: 'r', perm })).toMatchObject({
+      keys: [{ key: 'a', range_end: 'b' }],
+      name: 'r',
+    });
+    expect(ended(audit('x'), Auth.roleGrantPermission, { name: 'r' })).toMatchObject({ name: 'r' });
+  });
+
+  it('that are no text are base64; of long ones a kibibyte is shown', () => {
+    expect(ended(audit(), KV.put, { key: Uint8Array.of(255, 0) })?.['keys']).toEqual([{ key_base64: '/wA=' }]);
+    expect(ended(audit(), KV.put, { key: utf8('k'.repeat(1024)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024) }]);
+    expect(ended(audit(), KV.put, { key: utf8('k'.repeat(1025)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024), key_length: '1025' }]);
+  });
+});
+
+describe('writes', () => {
+  const put = (key: string, lease = 0n): object => ({ requestPut: { key: utf8(key), value: utf8('secret'), lease } });
+  const remove = (key: string, rangeEnd: string): object => ({ requestDeleteRange: { key: utf8(key), rangeEnd: utf8(rangeEnd) } });
+  const deleted = (count: number): object => ({
+    responseDeleteRange: { header: {}, deleted: count, prevKvs: [{ value: utf8('secret') }] },
+  });
+  const request = {
+    compare: [{ key: utf8('c') }],
+    success: [put('s', 31n), remove('a', 'b'), remove('x', 'y'), { requestTxn: { success: [put('no')], failure: [put('inner')] } }],
+    failure: [put('f'), { requestRange: { key: utf8('r') } }],
+  };
+
+  it('of a transaction are those of the branch that ran, also of inner ones, and deletions that found something', () => {
+    const responses = [{ responsePut: {} }, deleted(2), deleted(0), { responseTxn: { header: {}, responses: [{ responsePut: {} }] } }];
+    const answer = [TxnResponse.encode({ header: { revision: 300 } }), TxnResponse.encode({ succeeded: true, responses })];
+    const written = [{ key: 's', lease: '1f' }, { key: 'a', range_end: 'b', deleted: 2 }, { key: 'inner' }];
+    expect(ended(audit(), KV.txn, request, { answer })).toMatchObject({ succeeded: true, written, 'at-revision': 300 });
+    // An answer that the handler gave as a message.
+    const response = TxnResponse.decode(Buffer.concat(answer));
+    expect(ended(audit(), KV.txn, request, { response })).toMatchObject({ succeeded: true, written });
+    const other = [TxnResponse.encode({ responses: [{ responsePut: {} }, { responseRange: { kvs: [{ value: utf8('secret') }] } }] })];
+    expect(ended(audit(), KV.txn, request, { answer: other })).toMatchObject({ succeeded: false, written: [{ key: 'f' }] });
+    expect(lines.join('')).not.toContain('secret');
+  });
+
+  it('of a transaction that failed are unknown', () => {
+    const entry = ended(audit(), KV.txn, request, { code: Code.Unavailable });
+    expect(entry).not.toHaveProperty('written');
+    expect(entry).not.toHaveProperty('succeeded');
+  });
+
+  it('are named up to a thousand', () => {
+    const success = Array.from({ length: 1001 }, (_, i) => put(`k${i}`));
+    const answer = [TxnResponse.encode({ succeeded: true, responses: success.map(() => ({ responsePut: {} })) })];
+    const entry = ended(audit(), KV.txn, { success }, { answer });
+    expect([(entry?.['written'] as unknown[]).length, entry?.['more-written']]).toEqual([1000, 1]);
+  });
+
+  it('of a deletion are counted', () => {
+    const answer = [DeleteRangeResponse.encode({ header: { revision: 7 } }), DeleteRangeResponse.encode({ deleted: 300, prevKvs: [{}] })];
+    expect(ended(audit(), KV.deleteRange, { key: utf8('a') }, { answer })).toMatchObject({ keys: [{ key: 'a' }], deleted: 300 });
+  });
+});
+
+describe('with prefixes', () => {
+  it.each<[string, string | undefined, boolean]>([
+    ['app/', undefined, true],
+    ['app/x', undefined, true],
+    ['app', undefined, false],
+    ['apq', undefined, false],
+    ['b', undefined, false],
+    ['a', 'b', true],
+    ['a', 'app/', false],
+    ['a', 'app/0', true],
+    ['app/x', 'app/y', true],
+    ['b', 'c', false],
+    ['0', '9', false],
+    ['b', '\0', false],
+    ['a', '\0', true],
+    ['\0', '\0', true],
+    ['a', '', false],
+  ])('a call for %j to %j is told of: %s', (key, end, told) => {
+    const request = { key: utf8(key), ...(end === undefined ? {} : { rangeEnd: utf8(end) }) };
+    expect(ended(audit('A/', 'app/'), KV.range, request) !== undefined).toBe(told);
+  });
+
+  it('a call that is about no key is told of', () => {
+    expect(ended(audit('app/'), Auth.authEnable, {})).toMatchObject({ call: 'Auth/AuthEnable' });
+  });
+});
+
+describe('a stream', () => {
+  const asked = (method: object, message: object, refused?: string): Entry | undefined => {
+    lines = [];
+    audit('app/').asked(method as MethodDef, peer, 'alice', message, refused);
+    return entries()[0];
+  };
+
+  it('is told of when it asks for keys, not at its end', () => {
+    const createRequest = { key: utf8('app/'), rangeEnd: utf8('app0') };
+    const entry = { call: 'Watch/Watch', user: 'alice', address: '10.0.0.1:5', keys: [{ key: 'app/', range_end: 'app0' }] };
+    expect(asked(Watch.watch, { createRequest })).toMatchObject({ ...entry, outcome: 'OK' });
+    expect(asked(Watch.watch, { createRequest }, 'permission denied')).toMatchObject({ ...entry, outcome: 'permission denied' });
+    expect(asked(KV.rangeStream, createRequest)).toMatchObject({ call: 'KV/RangeStream' });
+    const observer: MethodObserver = silentObserver.method(Watch.watch as unknown as MethodDef);
+    expect(
+      audit()
+        .over({ method: () => observer })
+        .method(Watch.watch as unknown as MethodDef),
+    ).toBe(observer);
+  });
+
+  it('is not when it asks for other keys, or for none; nor is a call that ends soon', () => {
+    expect(asked(Watch.watch, { createRequest: { key: utf8('b') } })).toBeUndefined();
+    expect(asked(Watch.watch, { cancelRequest: { watchId: 1 } })).toBeUndefined();
+    expect(asked(Lease.leaseKeepAlive, { ID: 7n })).toBeUndefined();
+    expect(asked(KV.put, { key: utf8('app/') })).toBeUndefined();
+  });
+});
+
+it('what a service does for a call names that call; its reads and watches have no line', () => {
+  const own = { peer: { ...peer, within: Lock.lock as unknown as MethodDef } };
+  expect(ended(audit(), KV.put, { key: utf8('a') }, own)).toMatchObject({ call: 'KV/Put', within: 'Lock/Lock', address: '10.0.0.1:5' });
+  expect(ended(audit(), KV.range, { key: utf8('a') }, own)).toBeUndefined();
+  audit().asked(Watch.watch as unknown as MethodDef, own.peer, 'alice', { createRequest: { key: utf8('a') } }, undefined);
+  expect(lines).toEqual([]);
+});
+
+it('who watched calls before still does', () => {
+  const told: unknown[] = [];
+  const inner: MethodObserver = {
+    started: () => told.push('started'),
+    handled: (_call, code, ms) => told.push([code, ms]),
+    received: (bytes) => told.push(['received', bytes]),
+    sent: (bytes) => told.push(['sent', bytes]),
+  };
+  const method = KV.put as unknown as MethodDef;
+  const observer = audit()
+    .over({ method: () => inner })
+    .method(method);
+  observer.started();
+  observer.received(3);
+  observer.sent(4);
+  observer.handled({ method, peer, request: undefined, requestBytes: new Uint8Array(0) }, Code.Canceled, 5);
+  expect(told).toEqual(['started', ['received', 3], ['sent', 4], [Code.Canceled, 5]]);
+});

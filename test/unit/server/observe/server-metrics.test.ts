@@ -1,0 +1,20 @@
+// Metrics that are read from somewhere else when somebody asks.
+import { expect, it } from 'vitest';
+import { DiskError } from '../../../../src/base/disk.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
+
+it('free space is that of the fuller disk, and unknown when a directory is away', () => {
+  const free: Record<string, number> = { '/store': 9000, '/log': 7000 };
+  const freeBytes = (path: string): number => {
+    const bytes = free[path];
+    if (bytes === undefined) throw new DiskError({ code: 'ENOENT', op: 'statfs', path });
+    return bytes;
+  };
+  const shown = (...dirs: string[]): string | undefined => {
+    const metrics = new ServerMetrics('basic', new RealClock());
+    metrics.bindDisk({ freeBytes }, dirs);
+    return /^tsetcd_disk_free_bytes (.*)$/m.exec(metrics.registry.text())?.[1];
+  };
+  expect([shown('/store', '/log'), shown('/store', '/removed')]).toEqual(['7000', 'NaN']);
+});

@@ -1,0 +1,82 @@
+// A start on a file that an etcd or one of its tools left: it becomes the store, or the one beside it goes on, or nothing is touched.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import type { Log } from '../../../../src/base/log.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { type DataPaths, dataPaths, DataRefused } from '../../../../src/server/bootstrap/data-dir.ts';
+import { adoptDatabase } from '../../../../src/server/offline/adopt.ts';
+import type { Tool } from '../../../../src/server/offline/tool.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { etcdAt } from './etcd-dir.ts';
+import { load, openAt, put, store, toolOn } from './harness.ts';
+
+const paths: DataPaths = dataPaths({ dataDir: '/e', walDir: '' });
+const db = paths.backendDir;
+const logged = { terms: [1, 1, 1, 1], snapshots: [{ index: 2, term: 1 }] };
+let disk: FaultyDisk;
+let tool: Tool;
+let warned: (Readonly<Record<string, unknown>> | undefined)[];
+
+beforeEach(() => {
+  disk = new FaultyDisk(new RealClock());
+  warned = [];
+  const log: Log = { ...toolOn(disk).log, warn: (_, fields) => void warned.push(fields) };
+  tool = { ...toolOn(disk), log };
+});
+
+/** What an orderly stop leaves beside the file. */
+function leaveStore(): void {
+  disk.mkdir(`${db}.store`, 0o700);
+  store(disk, `${db}.store/mine`, utf8('store'));
+}
+
+describe('a file that cannot be read', () => {
+  it.each([
+    ['is damaged', () => store(disk, db, Buffer.alloc(16_384, 1))],
+    ['is closed to this process', () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined))],
+  ])('because it %s is set aside for the store', async (_, spoil) => {
+    await etcdAt(disk, '/e', { index: 3 }, logged);
+    leaveStore();
+    spoil();
+    await adoptDatabase(tool, paths);
+    disk.fault = () => undefined;
+    expect(disk.list(paths.snapDir).filter((name) => name.startsWith('db'))).toEqual(['db', 'db.damaged']);
+    expect(disk.list(db)).toEqual(['mine']);
+    expect(warned).toEqual([expect.objectContaining({ path: db, 'set-aside': `${db}.damaged` })]);
+  });
+
+  it('of another kind or place is nobody’s to set aside', async () => {
+    await etcdAt(disk, '/e', { index: 1 }, logged);
+    leaveStore();
+    // The snapshot’s own database, which would count here.
+    store(disk, `${paths.snapDir}/0000000000000002.snap.db`, Buffer.alloc(16_384, 1));
+    const before = load(disk, db);
+    await expect(adoptDatabase(tool, paths)).rejects.toBeInstanceOf(DataRefused);
+    expect(load(disk, db)).toEqual(before);
+    disk.unlink(`${paths.snapDir}/0000000000000002.snap.db`);
+    disk.fault = (op, path) => (op === 'list' && path === paths.snapDir ? 'EIO' : undefined);
+    await expect(adoptDatabase(tool, paths)).rejects.toMatchObject({ code: 'EIO', path: paths.snapDir });
+    expect(warned).toEqual([]);
+  });
+});
+
+it('a file that does not fit the log is refused, with what can be done where there is a store', async () => {
+  await etcdAt(disk, '/e', { index: 9 }, logged);
+  const refused = `${db} is a bbolt file that cannot be taken over: the raft log ends at index 4, before what ${db} holds (9)`;
+  await expect(adoptDatabase(tool, paths)).rejects.toMatchObject({ code: 'data-refused', message: refused });
+  leaveStore();
+  await expect(adoptDatabase(tool, paths)).rejects.toMatchObject({
+    code: 'data-refused',
+    message: `${refused}; to go on with ${db}.store, which the last stop left beside it, remove the file`,
+  });
+});
+
+it('a sound file takes the place of the store beside it', async () => {
+  await etcdAt(disk, '/e', { index: 3, rows: [put(2, 0, 'k', 'v')] }, logged);
+  leaveStore();
+  await adoptDatabase(tool, paths);
+  expect(disk.list(paths.snapDir).filter((name) => !name.endsWith('.snap'))).toEqual(['db']);
+  const backend = openAt(disk, db);
+  expect([backend.rowCount, backend.consistentIndex, backend.consistentTerm]).toEqual([1, 3, 1]);
+  backend.abandon();
+});

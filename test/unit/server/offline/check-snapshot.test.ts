@@ -1,0 +1,58 @@
+import { createHash } from 'node:crypto';
+import { describe, expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { checkSnapshot, type SnapshotCheck } from '../../../../src/server/offline/check-snapshot.ts';
+import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
+import { below } from '../../store/bbolt/harness.ts';
+import { newDisk, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+
+function check(bytes: Uint8Array): Promise<SnapshotCheck> {
+  const disk = newDisk();
+  store(disk, '/s.db', bytes);
+  return checkSnapshot(toolOn(disk), disk.open('/s.db', { write: false }));
+}
+
+describe('a snapshot that is looked at before it is needed', () => {
+  it('says where it ends', async () => {
+    expect(await check(await snapshotOf(sample))).toEqual({ revision: 6, rows: sample.rows.length });
+    expect(await check(await snapshotOf({ rows: [], entries: {} }))).toEqual({ revision: 0, rows: 0 });
+  });
+
+  it('is refused when it was cut short or altered', async () => {
+    const whole = await snapshotOf(sample);
+    await expect(check(whole.subarray(0, -32))).rejects.toThrow('cut short');
+    await expect(check(whole.subarray(0, -512))).rejects.toThrow('expected sha256');
+    const altered = Buffer.from(whole);
+    altered[9000] = (altered[9000] as number) ^ 1;
+    await expect(check(altered)).rejects.toThrow('expected sha256');
+  });
+
+  // Damage that came before the digest: a member's own.
+  it('can be restored when it passes, and not when it does not', async () => {
+    const random = new SeededRandom(5);
+    const database = (await snapshotOf(sample)).subarray(0, -32);
+    let passed = 0;
+    const rounds = 40;
+    const written = [...database.keys()].filter((at) => database[at] !== 0);
+    for (let i = 0; i < rounds; i++) {
+      const changed = Buffer.from(database);
+      const at = written[below(random, written.length)] ?? 0;
+      changed[at] = (changed[at] as number) ^ (1 << below(random, 8));
+      const bytes = Buffer.concat([changed, createHash('sha256').update(changed).digest()]);
+      const sound = await check(bytes).then(
+        () => true,
+        () => false,
+      );
+      const disk = newDisk();
+      store(disk, '/s.db', bytes);
+      const restored = await restoreSnapshot(toolOn(disk), restoreDefaults).then(
+        () => true,
+        () => false,
+      );
+      expect(restored, `bit flipped in byte ${at}`).toBe(sound);
+      passed += Number(sound);
+    }
+    expect(passed).toBeGreaterThan(0);
+    expect(passed).toBeLessThan(rounds);
+  });
+});

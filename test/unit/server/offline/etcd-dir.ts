@@ -1,0 +1,100 @@
+// Data directories of an etcd that stands where a test wants it: database, log and snapshots need not agree.
+import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import type { Disk } from '../../../../src/base/disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { type ConfState, emptyConfState, type Entry, EntryType } from '../../../../src/raft/types.ts';
+import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { idText } from '../../../../src/server/membership/ids.ts';
+import { memberJson } from '../../../../src/server/membership/member-json.ts';
+import type { Row } from '../../../../src/store/backend.ts';
+import { encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { WAL } from '../../../../src/server/wal/wal.ts';
+import { type Content, fileOf } from '../../store/bbolt/harness.ts';
+import { store } from './harness.ts';
+
+const clock = new RealClock();
+/** Whose directory it is. */
+const own = 10n;
+
+export const member = (id: bigint, isLearner = false): ClusterMember => ({
+  id,
+  name: `m${id}`,
+  peerUrls: [`http://10.0.0.${id}:2380`],
+  clientUrls: [],
+  isLearner,
+});
+
+export interface Stored {
+  readonly index: number;
+  /** Absent: as etcd 3.4 and older, which stored none. */
+  readonly term?: number;
+  /** Storage version; absent: etcd 3.5 and older. */
+  readonly version?: string;
+  readonly members?: readonly ClusterMember[];
+  readonly cluster?: string;
+  readonly removed?: readonly string[];
+  readonly rows?: readonly Row[];
+}
+
+export function database({ index, term, version, members = [member(own)], cluster, removed = [], rows = [] }: Stored): Content {
+  const entry = (key: string, value: Uint8Array | undefined): [Uint8Array, Uint8Array][] =>
+    value === undefined ? [] : [[utf8(key), value]];
+  return {
+    rows,
+    entries: {
+      cluster: entry('clusterVersion', cluster === undefined ? undefined : utf8(cluster)),
+      members: members.map((m) => [utf8(idText(m.id)), utf8(memberJson(m))]),
+      members_removed: removed.map((id) => [utf8(id), utf8('removed')]),
+      meta: [
+        ...entry('confState', utf8('{"voters":[1,2,3],"auto_leave":false}')),
+        ...entry('consistent_index', encodeMetaIndex(index)),
+        ...entry('storageVersion', version === undefined ? undefined : utf8(version)),
+        ...entry('term', term === undefined ? undefined : encodeMetaIndex(term)),
+      ],
+    },
+  };
+}
+
+export interface Logged {
+  /** Of the entries from index 1 on. */
+  readonly terms: readonly number[];
+  /** What entries hold, by index. */
+  readonly holding?: Readonly<Record<number, Pick<Entry, 'Type' | 'Data'>>>;
+  readonly commit?: number;
+  readonly snapshots?: readonly { readonly index: number; readonly term: number; readonly confState?: ConfState }[];
+  readonly segmentBytes?: number;
+  /** Each entry is saved by itself, so that small segments follow one another. */
+  readonly oneByOne?: boolean;
+}
+
+/** An etcd's directory: its database, its log, and the snapshots that the log knows. */
+export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged: Logged): Promise<void> {
+  const { terms, holding = {}, commit = terms.length, snapshots = [], segmentBytes = 1 << 20, oneByOne = false } = logged;
+  const paths = dataPaths({ dataDir, walDir: '' });
+  disk.mkdir(paths.snapDir, 0o700);
+  store(disk, paths.backendDir, await fileOf(database(stored)));
+  const options = { disk, clock, dir: paths.walDir, log: silentLog, onFatal: () => undefined, segmentBytes };
+  const wal = WAL.create(options, Metadata.encode({ NodeID: own, ClusterID: 99n }));
+  const entries = terms.map((Term, i): Entry => ({
+    Type: EntryType.EntryNormal,
+    Term,
+    Index: i + 1,
+    Data: new Uint8Array(0),
+    ...holding[i + 1],
+  }));
+  for (const batch of oneByOne ? entries.map((e) => [e]) : [entries]) {
+    const state = { term: batch.at(-1)?.Term ?? 1, vote: own, commit: Math.min(commit, batch.at(-1)?.Index ?? commit) };
+    await new Promise<void>((resolve) => wal.save(batch, state, true, resolve));
+  }
+  const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log: silentLog });
+  for (const { confState = { ...emptyConfState(), voters: [own] }, ...place } of snapshots) {
+    const metadata = { ...place, confState };
+    snapshotter.saveSync({ metadata, data: utf8('{}') });
+    await new Promise<void>((resolve) => wal.saveSnapshot(metadata, resolve));
+  }
+  await wal.close();
+}

@@ -1,0 +1,87 @@
+// Names, folders and jobs on a disk that keeps its changes to itself; what files hold is compared with a real one in inspect.test.ts.
+import { beforeEach, expect, it } from 'vitest';
+import { utf8, utf8Text } from '../../../../src/base/bytes.ts';
+import type { DiskError } from '../../../../src/base/disk.ts';
+import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { OverlayDisk } from '../../../../src/server/offline/overlay-disk.ts';
+import { load, newDisk, store, tree } from './harness.ts';
+
+let base: MemoryDisk;
+let overlay: OverlayDisk;
+
+beforeEach(() => {
+  base = newDisk();
+  base.mkdir('/d/e', 0o750);
+  store(base, '/d/a', utf8('below'));
+  store(base, '/d/e/f', utf8('deep'));
+  overlay = new OverlayDisk(base, new RealClock());
+});
+
+const codeOf = (run: () => unknown): string => {
+  try {
+    run();
+  } catch (error) {
+    return (error as DiskError).code;
+  }
+  return 'no error';
+};
+
+it('folders are those below and those made here', () => {
+  expect(overlay.stat('/d/e')).toEqual({ bytes: 0, isDirectory: true, mode: 0o750 });
+  expect(overlay.stat('/new')).toBeUndefined();
+  expect(codeOf(() => overlay.list('/new'))).toBe('ENOENT');
+  overlay.mkdir('/new');
+  expect(overlay.stat('/new')).toEqual({ bytes: 0, isDirectory: true, mode: 0o700 });
+  expect(overlay.list('/new')).toEqual([]);
+  store(overlay, '/new/b', utf8('here'));
+  store(overlay, '/new/a', utf8('here'));
+  store(overlay, '/d/b', utf8('here'));
+  expect([overlay.list('/new'), overlay.list('/d')]).toEqual([
+    ['a', 'b'],
+    ['a', 'b', 'e'],
+  ]);
+  expect(overlay.stat('/new/a')).toEqual({ bytes: 4, isDirectory: false, mode: 0o600 });
+  overlay.removeTree('/new');
+  expect(overlay.stat('/new')).toBeUndefined();
+  overlay.removeTree('/d/e');
+  overlay.removeTree('/none');
+  expect(overlay.list('/d/e')).toEqual([]);
+  expect(Object.keys(tree(base, '/'))).toEqual(['/d/a', '/d/e/f']);
+  expect(overlay.freeBytes('/d')).toBe(base.freeBytes());
+});
+
+it('a file that is there is not made anew, and one that is not is not opened', () => {
+  expect(codeOf(() => overlay.open('/d/a', { write: true, create: true, exclusive: true }))).toBe('EEXIST');
+  expect(codeOf(() => overlay.open('/d/x', { write: true }))).toBe('ENOENT');
+  expect(codeOf(() => overlay.open('/d/e', { write: true }))).toBe('EISDIR');
+  expect(codeOf(() => overlay.rename('/d/x', '/d/y'))).toBe('ENOENT');
+  overlay.open('/d/x', { write: true, create: true, exclusive: true }).write(utf8('x'), 0);
+  overlay.open('/d/a', { write: true, create: true }).write(utf8('B'), 0);
+  expect(utf8Text(load(overlay, '/d/a'))).toBe('Below');
+  overlay.open('/d/a', { write: true, truncate: true });
+  expect([overlay.stat('/d/a')?.bytes, base.stat('/d/a')?.bytes]).toEqual([0, 5]);
+});
+
+it('a thread does its jobs at once and tells of them later, the first error of each', async () => {
+  const thread = overlay.thread();
+  const file = overlay.open('/d/a', { write: true });
+  const told: unknown[] = [];
+  thread.submit([{ kind: 'write', file, bytes: utf8('X'), position: 0 }], (error, syncMs) => told.push(error, syncMs));
+  const done = new Promise<void>((resolve) =>
+    thread.submit(
+      [
+        { kind: 'unlink', path: '/d/none' },
+        { kind: 'unlink', path: '/d/a' },
+      ],
+      (error, syncMs) => {
+        told.push(error?.code, syncMs);
+        resolve();
+      },
+    ),
+  );
+  expect([told, thread.pending, utf8Text(load(overlay, '/d/a'))]).toEqual([[], 2, 'Xelow']);
+  await done;
+  expect([told, thread.pending]).toEqual([[undefined, 0, 'ENOENT', 0], 0]);
+  expect(() => thread.submit([{ kind: 'sync', file: undefined as never }], () => undefined)).toThrow(TypeError);
+});

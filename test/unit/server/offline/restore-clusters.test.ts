@@ -1,0 +1,95 @@
+// What a restore is asked for: members with several addresses, directories by default, revisions beyond those of the snapshot.
+import { beforeEach, expect, it } from 'vitest';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { idText, memberId } from '../../../../src/server/membership/ids.ts';
+import { decodeMember } from '../../../../src/server/membership/member-json.ts';
+import { v2Snapshot } from '../../../../src/server/membership/v2-snapshot.ts';
+import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
+import type { Progress } from '../../../../src/server/offline/tool.ts';
+import { parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+
+let disk: MemoryDisk;
+beforeEach(async () => {
+  disk = newDisk();
+  store(disk, '/s.db', await snapshotOf(sample));
+});
+
+it.each([
+  ['m1=http://10.0.0.2:2380,m1=http://10.0.0.1:2380', ['http://10.0.0.1:2380', 'http://10.0.0.2:2380']],
+  [',m1=http://10.0.0.3:2380,', ['http://10.0.0.3:2380']],
+])('the members of %s', async (initialCluster, peerUrls) => {
+  const restored = await restoreSnapshot(toolOn(disk), {
+    ...restoreDefaults,
+    initialCluster,
+    initialAdvertisePeerUrls: peerUrls.toReversed().join(','),
+  });
+  const own = { id: memberId({ peerUrls, clusterToken: 'token' }), name: 'm1', peerUrls, clientUrls: [], isLearner: false };
+  expect(restored.memberId).toBe(own.id);
+  const backend = openAt(disk, '/out/member/snap/db');
+  expect((contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value))).toEqual([own]);
+  backend.abandon();
+  // Members tell their names when they start.
+  const snapshotter = new Snapshotter({ disk, dir: '/out/member/snap', log: silentLog });
+  const snapshot = snapshotter.load(snapshotter.names()[0]!);
+  const data = v2Snapshot({ members: [{ ...own, name: '' }], removed: [], version: undefined });
+  expect(Buffer.from(snapshot?.data ?? []).equals(data)).toBe(true);
+});
+
+it('a directory that is not named is that of the member’s name; an empty one may be there, a file not', async () => {
+  disk.mkdir('/there', 0o700);
+  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/there' })).toMatchObject({ walDir: '/there/member/wal' });
+  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '' })).toMatchObject({ dataDir: 'm1.etcd' });
+  expect(disk.list('/m1.etcd')).toEqual(['member']);
+  await expect(restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/s.db' })).rejects.toThrow('data-dir "/s.db" not empty');
+});
+
+it.each(['token', 'another'])('says that a member of several gets its former id, with the token %s', async (initialClusterToken) => {
+  const former = memberId({ peerUrls: restoreDefaults.initialAdvertisePeerUrls.split(','), clusterToken: 'token' });
+  const members = [former, 7n].map((id): [Uint8Array, Uint8Array] => [utf8(idText(id)), utf8('{}')]);
+  store(disk, '/s.db', await snapshotOf({ rows: [], entries: { members } }));
+  const told: string[] = [];
+  const log = { ...silentLog, warn: (message: string) => told.push(message) };
+  await restoreSnapshot({ ...toolOn(disk), log }, { ...restoreDefaults, initialClusterToken });
+  expect(told.filter((text) => text.includes('the id that it had'))).toHaveLength(initialClusterToken === 'token' ? 1 : 0);
+});
+
+it('an empty store that is bumped beyond revision 1 has a row there', async () => {
+  store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
+  const restored = await restoreSnapshot(toolOn(disk), { ...restoreDefaults, bumpRevision: 2, markCompacted: true });
+  expect(restored).toMatchObject({ revision: 2, rows: 0 });
+  const backend = openAt(disk, '/out/member/snap/db');
+  expect([backend.lastMain, backend.rowCount]).toEqual([2, 1]);
+  backend.abandon();
+});
+
+it('compactions that were begun stay as they are without a bump', async () => {
+  await restoreSnapshot(toolOn(disk), restoreDefaults);
+  const backend = openAt(disk, '/out/member/snap/db');
+  const at = (name: string): number | undefined => parseRevisionKey(backend.get('meta', utf8(name)) ?? new Uint8Array(0))?.main;
+  expect([at('scheduledCompactRev'), at('finishedCompactRev')]).toEqual([3, 3]);
+  backend.abandon();
+});
+
+it('the progress is told: what was looked at, then what was copied', async () => {
+  const told: Progress[] = [];
+  let now = 0;
+  const tool = toolOn(disk);
+  // Each look at the clock finds the time of a slice used up.
+  const clock = Object.assign(Object.create(tool.clock) as typeof tool.clock, {
+    mono: () => (now += 100),
+    defer: (fn: () => void) => void setImmediate(fn),
+  });
+  const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
+  store(disk, '/s.db', await snapshotOf({ rows: large, entries: {} }));
+  await restoreSnapshot({ ...tool, clock, progress: (p) => told.push(p) }, restoreDefaults);
+  const totalBytes = load(disk, '/s.db').length - 32;
+  const sizes = large.map((row) => row.value.length);
+  expect(told).toEqual([
+    { what: 'verify', bytes: totalBytes, totalBytes },
+    ...sizes.map((_, i) => ({ what: 'copy', bytes: sizes.slice(0, i + 1).reduce((sum, n) => sum + n, 0), totalBytes })),
+  ]);
+});

@@ -1,0 +1,260 @@
+// One damaged row costs one row: tools with a salvage take over the rest, and name what they left out; without it they say what to do.
+import { describe, expect, it } from 'vitest';
+import type { Disk } from '../../../../src/base/disk.ts';
+import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
+import { migrateFromEtcd, migrateToEtcd } from '../../../../src/server/offline/move.ts';
+import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
+import { Salvage } from '../../../../src/server/offline/salvage.ts';
+import { snapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
+import type { Tool } from '../../../../src/server/offline/tool.ts';
+import type { Row } from '../../../../src/store/backend.ts';
+import { trailerRecordBytes } from '../../../../src/store/revlog/format.ts';
+import { defaultBackendOptions, openBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+
+const rows: readonly Row[] = Array.from({ length: 400 }, (_, i) => put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)));
+const plain = { walDir: '', toWalDir: '' };
+
+/** Changes the file below `dir` that holds `text`, in the middle of that. */
+function spoil(disk: Disk, dir: string, text: string, change = (byte: number) => byte ^ 1, shift = 3): void {
+  for (const name of disk.list(dir)) {
+    const path = `${dir}/${name}`;
+    if (disk.stat(path)?.isDirectory === true) continue;
+    const bytes = load(disk, path);
+    const at = bytes.indexOf(text);
+    if (at < 0) continue;
+    bytes[at + shift] = change(bytes[at + shift] as number);
+    store(disk, path, bytes);
+    return;
+  }
+  throw new Error(`nobody holds ${text}`);
+}
+
+async function restored(): Promise<{ disk: ReturnType<typeof newDisk>; tool: Tool; salvaging: () => Tool; lines: string[] }> {
+  const disk = newDisk();
+  store(disk, '/s.db', await snapshotOf({ rows: [...rows], entries: sample.entries }));
+  const tool = toolOn(disk);
+  await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
+  const lines: string[] = [];
+  return { disk, tool, salvaging: () => ({ ...tool, salvage: new Salvage((line) => lines.push(line)) }), lines };
+}
+
+function keysIn(disk: Disk, dir: string): number[] {
+  const backend = openAt(disk, dir);
+  const found = contentOfBackend(backend).rows.map((row) => row.main);
+  backend.abandon();
+  return found;
+}
+
+describe('a store with a damaged row', () => {
+  const without = rows.map((row) => row.main).filter((main) => main !== 102 && main !== 302);
+
+  it('ends a tool with file, offset and remedy; with a salvage the rest is taken over', async () => {
+    const { disk, tool, salvaging, lines } = await restored();
+    for (const n of [100, 300]) spoil(disk, '/ts/member/snap/db', `value ${n} `);
+    const path = '/ts/member/snap/db';
+    const again = { ...restoreDefaults, path, skipHashCheck: true };
+    for (const work of [
+      () => hashKv(tool, '/ts', 0),
+      () => snapshotStatus(tool, '/ts'),
+      () => restoreSnapshot(tool, { ...again, dataDir: '/no' }),
+      () => migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/none' }),
+    ])
+      await expect(work()).rejects.toMatchObject({
+        code: 'offline',
+        message: expect.stringMatching(/^invalid database: \/ts\/member\/snap\/db\/\S+\.seg: offset \d+: .*--skip-corrupt/) as string,
+      });
+
+    await restoreSnapshot(salvaging(), { ...again, dataDir: '/new' });
+    expect(lines.length).toBe(2);
+    expect(lines[0]).toMatch(/\.seg: offset \d+/);
+    expect(keysIn(disk, '/new/member/snap/db')).toEqual(without);
+    await migrateToEtcd(salvaging(), { dataDir: '/ts', ...plain, to: '/etcd' });
+    await migrateFromEtcd(tool, { dataDir: '/etcd', ...plain, to: '/back' });
+    expect(keysIn(disk, '/back/member/snap/db')).toEqual(without);
+    expect((await snapshotStatus(salvaging(), '/ts')).totalKey).toBe(398);
+    const hash = await hashKv(salvaging(), '/ts', 0);
+    expect(await hashKv(tool, '/new', 0)).toEqual(hash);
+    // Each tool names each damage once.
+    expect(lines.length).toBe(8);
+  });
+});
+
+describe('a store whose log has to be replayed', () => {
+  it.each([
+    ['a value', (byte: number) => byte ^ 1, 0],
+    ['the length of its record', (byte: number) => byte ^ 0x40, -42],
+  ])('opens without the row of which %s is damaged', async (_name, change, shift) => {
+    const disk = newDisk();
+    const backend = openAt(disk, '/d/db');
+    for (const { main, value } of rows) {
+      const key = Buffer.from(`key${main - 2}`);
+      backend.append({ main, sub: 0, tombstone: false, key, kv: value, lease: 0n });
+    }
+    await new Promise<void>((resolve) => backend.commit(resolve));
+    backend.append({ main: 900, sub: 0, tombstone: false, key: Buffer.from('last'), kv: put(900, 0, 'last', 'v').value, lease: 0n });
+    await new Promise<void>((resolve) => backend.commit(resolve));
+    // As after a kill: no index was left.
+    backend.abandon();
+    for (const name of disk.list('/d/db')) if (!name.endsWith('.seg')) disk.unlink(`/d/db/${name}`);
+    spoil(disk, '/d/db', 'value 100 ', change, shift);
+    const tool = toolOn(disk);
+    await expect(snapshotStatus(tool, '/d/db')).rejects.toThrow('--skip-corrupt');
+    const lines: string[] = [];
+    const { totalKey, revision } = await snapshotStatus({ ...tool, salvage: new Salvage((line) => lines.push(line)) }, '/d/db');
+    expect({ totalKey, revision }).toEqual({ totalKey: 400, revision: 900 });
+    expect(lines).toEqual([expect.stringMatching(/offset \d+: .*"key100", revision 102/)]);
+  });
+});
+
+it.each([
+  ['the header of its log', 20, 4],
+  ['a whole sector', 8192, 4096],
+])('a store without its index that lost %s gives the rest', async (_name, from, bytes) => {
+  const { disk, tool, salvaging, lines } = await restored();
+  const dir = '/ts/member/snap/db';
+  for (const name of disk.list(dir)) if (!name.endsWith('.seg')) disk.unlink(`${dir}/${name}`);
+  const path = `${dir}/${disk.list(dir)[0] as string}`;
+  const file = load(disk, path);
+  const held = file.subarray(from, from + bytes).toString('latin1');
+  file.fill(0, from, from + bytes);
+  store(disk, path, file);
+  await expect(snapshotStatus(tool, '/ts')).rejects.toThrow('--skip-corrupt');
+  await restoreSnapshot(salvaging(), { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
+  expect(lines.length).toBeGreaterThan(0);
+  const lost = rows.length - keysIn(disk, '/new/member/snap/db').length;
+  const within = (held.match(/value (\d+) (?!value \1 )/g) ?? []).length;
+  expect(lost).toBeGreaterThanOrEqual(within);
+  expect(lost).toBeLessThanOrEqual(within + 2);
+});
+
+describe('a salvage', () => {
+  const dir = '/d/db';
+  const keyOf = (main: number): string => `key${1000 + main}`;
+
+  /** A closed store of revisions 2 to 201. Each row has 128 bytes, and each commit 20 rows and a user. */
+  async function closed(options: { readonly segmentBytes?: number; readonly rewritten?: boolean } = {}): Promise<Disk> {
+    const disk = newDisk();
+    const { clock, log } = toolOn(disk);
+    disk.mkdir(dir, 0o700);
+    const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir, ...options });
+    for (let main = 2; main <= 201; main++) {
+      const key = Buffer.from(keyOf(main));
+      backend.append({ main, sub: 0, tombstone: false, key, kv: put(1, 0, keyOf(main), 'v'.repeat(82)).value, lease: 0n });
+      if (main % 20 !== 1) continue;
+      backend.put('authUsers', Buffer.from(`user${main}`), Buffer.from('u'));
+      await new Promise<void>((resolve) => backend.commit(resolve));
+    }
+    if (options.rewritten === true) {
+      const key = Buffer.from(keyOf(2));
+      backend.append({ main: 202, sub: 0, tombstone: false, key, kv: put(202, 0, keyOf(2), 'v').value, lease: 0n });
+      backend.kill(key, { main: 2, sub: 0 });
+      await backend.defragment();
+    }
+    await backend.close();
+    return disk;
+  }
+
+  /** Changes the first segment. */
+  function damage(disk: Disk, change: (file: Buffer, rowAt: (main: number) => number) => unknown): void {
+    const path = `${dir}/${disk.list(dir).sort()[0] as string}`;
+    const file = load(disk, path);
+    change(file, (main) => file.indexOf(keyOf(main)) - 31);
+    store(disk, path, file);
+  }
+
+  async function salvaged(disk: Disk): Promise<{ lost: number[]; lines: string[] }> {
+    const lines: string[] = [];
+    const tool = { ...toolOn(disk), salvage: new Salvage((line) => lines.push(line)) };
+    await restoreSnapshot(tool, { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
+    const found = keysIn(disk, '/new/member/snap/db');
+    return { lost: Array.from({ length: 200 }, (_, i) => i + 2).filter((main) => !found.includes(main)), lines };
+  }
+
+  it('loses one row to a wrong length that leads to a later row', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.writeUInt32LE(file.readUInt32LE(rowAt(5) + 4) ^ 1024, rowAt(5) + 4));
+    expect(await salvaged(disk)).toEqual({ lost: [5], lines: [expect.stringContaining('(key "key1005", revision 5)')] });
+  });
+
+  it('leaves out a damaged row of the newest revision', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.write('w', rowAt(201) + 100));
+    expect(await salvaged(disk)).toEqual({ lost: [201], lines: [expect.stringContaining('(key "key1201", revision 201)')] });
+  });
+
+  it('names the right key when the wrong byte is in it', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.write('7', rowAt(5) + 37));
+    expect(await salvaged(disk)).toEqual({ lost: [5], lines: [expect.stringContaining('(key "key1005", revision 5)')] });
+  });
+
+  it('says that a sector held more than the row in which it begins', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.fill(0, rowAt(5) + 100, rowAt(5) + 612));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost).toEqual([5, 6, 7, 8, 9]);
+    expect(lines).toEqual([expect.stringContaining('(key "key1005", revision 5); 640 bytes, which may have held other writes')]);
+  });
+
+  it('names a bucket that lost entries', async () => {
+    const disk = await closed();
+    disk.unlink(`${dir}/index.ckpt`);
+    damage(disk, (file) => file.write('XXXX', file.indexOf('user41')));
+    expect((await salvaged(disk)).lines).toContain('entries of authUsers; check them');
+  });
+
+  it('says where the store ends when its last commit is lost', async () => {
+    const disk = await closed();
+    damage(disk, (file, rowAt) => file.fill(0, rowAt(201) + 128));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost[0]).toBe(182);
+    expect(lines).toEqual([expect.stringContaining('the last commit is damaged; the store ends at revision 181')]);
+  });
+
+  it.each([
+    { rewritten: false, kept: 0 },
+    { rewritten: true, kept: 0 },
+    { rewritten: true, kept: trailerRecordBytes },
+  ])('gets past the lost end of a segment: %o', async ({ rewritten, kept }) => {
+    const disk = await closed({ segmentBytes: 8192, rewritten });
+    damage(disk, (file) => file.fill(0, file.length - 512, file.length - kept));
+    const { lost, lines } = await salvaged(disk);
+    expect(lost.length).toBeGreaterThan(rewritten ? 1 : 0);
+    expect(lost.length).toBeLessThanOrEqual(5);
+    expect(lines.join()).toContain('may have held other writes');
+  });
+});
+
+describe('a damaged bbolt file', () => {
+  it('gives what is on its sound pages', async () => {
+    const { disk, tool, salvaging, lines } = await restored();
+    await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
+    const path = '/etcd/member/snap/db';
+    const file = load(disk, path);
+    // The page that holds this value says that it is another one.
+    const page = Math.floor(file.indexOf('value 200 ') / 4096);
+    file.writeUInt32LE(1, page * 4096);
+    store(disk, path, file);
+    await expect(snapshotStatus(tool, path)).rejects.toThrow(`page ${page}: says that it is page 1`);
+    await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
+    expect(lines).toEqual([`${path}: page ${page}: says that it is page 1`]);
+    const found = keysIn(disk, '/new/member/snap/db');
+    expect(found.length).toBeGreaterThan(350);
+    expect(found).not.toContain(202);
+  });
+
+  it('loses one row to a revision that is too high', async () => {
+    const { disk, tool, salvaging, lines } = await restored();
+    await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
+    const path = '/etcd/member/snap/db';
+    const file = load(disk, path);
+    const key = Buffer.from('00000000000000ca5f0000000000000000', 'hex');
+    const at = file.indexOf(key);
+    file[at + 2] = 0x70;
+    store(disk, path, file);
+    await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
+    expect(lines).toHaveLength(1);
+    expect(keysIn(disk, '/new/member/snap/db')).toEqual(rows.map((row) => row.main).filter((main) => main !== 0xca));
+  });
+});

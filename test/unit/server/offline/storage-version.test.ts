@@ -1,0 +1,59 @@
+// Versions of a store that no directory of ours has: none, no term, another major one.
+import { expect, it } from 'vitest';
+import { utf8Text } from '../../../../src/base/bytes.ts';
+import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { migrateStorage, type Migrated, parseTargetVersion } from '../../../../src/server/offline/storage-version.ts';
+import { contentOf, diskFile } from '../../store/bbolt/harness.ts';
+import { etcdAt, type Stored } from './etcd-dir.ts';
+import { load, newDisk, toolOn } from './harness.ts';
+
+async function etcd(stored: Stored): Promise<{ disk: MemoryDisk; to: (version: string, force?: boolean) => Promise<Migrated> }> {
+  const disk = newDisk();
+  await etcdAt(disk, '/e', stored, { terms: [1, 1] });
+  return {
+    disk,
+    to: (version, force = false) => migrateStorage(toolOn(disk), { dataDir: '/e', target: parseTargetVersion(version), force }),
+  };
+}
+
+const metaOf = (disk: MemoryDisk): Record<string, number> => {
+  const { entries } = contentOf(diskFile(load(disk, '/e/member/snap/db')));
+  return Object.fromEntries((entries.meta ?? []).map(([key, value]) => [utf8Text(key), value.length]));
+};
+
+it('a store without a term has no version to go from, unless it is forced', async () => {
+  const { disk, to } = await etcd({ index: 2 });
+  const before = metaOf(disk);
+  await expect(to('3.6')).rejects.toMatchObject({ code: 'offline', message: 'missing term information' });
+  expect(metaOf(disk)).toEqual(before);
+  expect(await to('3.6', true)).toEqual({ from: '3.5', to: '3.6' });
+  expect(metaOf(disk)).toEqual({ ...before, storageVersion: 5 });
+  // One that names its version needs no term.
+  expect(await to('3.7')).toEqual({ from: '3.6', to: '3.7' });
+});
+
+it('a store with a term and without a version is of 3.5', async () => {
+  const { disk, to } = await etcd({ index: 2, term: 1 });
+  expect(await to('3.5')).toEqual({ from: '3.5', to: '3.5' });
+  expect(await to('3.6')).toEqual({ from: '3.5', to: '3.6' });
+  expect(metaOf(disk)).toMatchObject({ storageVersion: 5, term: 8, consistent_index: 8 });
+  await to('3.5');
+  expect(metaOf(disk)).not.toHaveProperty('storageVersion');
+});
+
+it('only 3.5 is written as no version at all', async () => {
+  const { disk, to } = await etcd({ index: 2, term: 1, version: '3.7.0' });
+  expect(await to('4.5', true)).toEqual({ from: '3.7', to: '4.5' });
+  expect(metaOf(disk)).toHaveProperty('storageVersion');
+});
+
+it('targets below 3.5 are refused, and of later major versions none', () => {
+  expect([parseTargetVersion('4.0'), parseTargetVersion('+3.5')]).toEqual([
+    { major: 4, minor: 0 },
+    { major: 3, minor: 5 },
+  ]);
+  for (const text of ['2.9', '3.4', '-3.7'])
+    expect(() => parseTargetVersion(text)).toThrow(
+      expect.objectContaining({ message: `target version "${text}" not supported. Minimal "3.5"`, exitCode: 128 }),
+    );
+});

@@ -1,0 +1,126 @@
+// The one that goes on alone: nothing in its directory is changed before it was copied, and nobody else changes it meanwhile.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
+import type { DiskFile, OpenOptions } from '../../../../src/base/disk.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { copyRoom } from '../../../../src/server/offline/kept-copy.ts';
+import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
+import { makeSole, readSurvivor } from '../../../../src/server/offline/survivor.ts';
+import { SimDisk } from '../../../simulation/sim-disk.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { etcdAt, member } from './etcd-dir.ts';
+import { load, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+
+const clock = new RealClock();
+const options = { dataDir: '/e', walDir: '', copy: '/copy', peerUrls: [] };
+const two = { index: 5, members: [member(10n), member(11n)] };
+const logged = { terms: [1, 1, 2, 2, 3, 3], snapshots: [{ index: 2, term: 1 }] };
+
+describe('a directory of etcd', () => {
+  let disk: FaultyDisk;
+  beforeEach(async () => {
+    disk = new FaultyDisk(clock);
+    await etcdAt(disk, '/e', two, logged);
+  });
+
+  it('is copied whole, whatever an earlier attempt left, and goes on without the others', async () => {
+    const before = Object.entries(tree(disk, '/e')).map(([path, hash]) => [path.slice(2), hash]);
+    disk.mkdir('/copy.part/old', 0o700);
+    await makeSole(toolOn(disk), { ...options, dataDir: '/e/' });
+    expect(Object.entries(tree(disk, '/copy')).map(([path, hash]) => [path.slice(5), hash])).toEqual(before);
+    expect(disk.list('/')).toEqual(['copy', 'e']);
+    expect(disk.list('/copy')).toEqual(['member']);
+    expect(await readSurvivor(toolOn(disk), '/e', '')).toMatchObject({
+      memberId: 10n,
+      clusterId: 99n,
+      lastIndex: 7,
+      lastTerm: 3,
+      commit: 7,
+    });
+  });
+
+  it('tells before how much space the copy takes', async () => {
+    const files = Object.keys(tree(disk, '/e')).filter((path) => disk.stat(path)?.isDirectory === false);
+    const bytes = files.reduce((sum, path) => sum + (disk.stat(path)?.bytes ?? 0), 0);
+    disk.mkdir('/e/lost+found', 0o700);
+    expect(await copyRoom(toolOn(disk), { dataDir: '/e', walDir: '' })).toEqual({ bytes, freeBytes: disk.freeBytes() });
+    expect(bytes).toBeGreaterThan(0);
+  });
+
+  it('is not changed when it cannot be copied', async () => {
+    const before = tree(disk, '/');
+    disk.fault = (op, path) => (op === 'write' && path.startsWith('/copy') ? 'ENOSPC' : undefined);
+    await expect(makeSole(toolOn(disk), options)).rejects.toThrow(
+      /^nothing was changed, since there is no place for a copy of \/e \(write \/copy.*: no space left on device\)\. Free some space/,
+    );
+    disk.fault = () => undefined;
+    expect(tree(disk, '/')).toEqual(before);
+    expect(disk.list('/')).toEqual(['e']);
+  });
+
+  it('ends the tool with a word when its log is damaged, or fails', async () => {
+    disk.fault = (op, path) => (op === 'write' && path.startsWith('/e/member/wal') ? 'EIO' : undefined);
+    await expect(makeSole(toolOn(disk), options)).rejects.toMatchObject({ code: 'offline' });
+    disk.fault = () => undefined;
+    const segment = `/e/member/wal/${disk.list('/e/member/wal').find((name) => name.endsWith('.wal')) as string}`;
+    const bytes = load(disk, segment);
+    bytes[36] = (bytes[36] as number) ^ 1;
+    store(disk, segment, bytes);
+    await expect(makeSole(toolOn(disk), options)).rejects.toMatchObject({
+      code: 'offline',
+      message: expect.stringMatching(/^wal: /) as string,
+    });
+  });
+});
+
+it('a store that a received snapshot has not reached is refused', async () => {
+  const disk = new FaultyDisk(clock);
+  await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
+  await expect(makeSole(toolOn(disk), options)).rejects.toThrow('/e holds a snapshot that has not become its store yet');
+  expect((await readSurvivor(toolOn(disk), '/e', '')).lastIndex).toBe(6);
+});
+
+it('copy and change are durable when it ends', async () => {
+  const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
+  await etcdAt(disk, '/e', two, logged);
+  disk.settle();
+  await makeSole(toolOn(disk), options);
+  disk.crash();
+  const seen = await readSurvivor(toolOn(disk), '/e', '');
+  expect([seen.lastIndex, seen.commit]).toEqual([7, 7]);
+  expect((await readSurvivor(toolOn(disk), '/copy', '')).lastIndex).toBe(6);
+});
+
+it('a member’s directory stays locked until its log is written', async () => {
+  /** Tries the lock whenever the log is opened to be changed. */
+  class WatchedDisk extends FaultyDisk {
+    readonly free: boolean[] = [];
+    override open(path: string, how: OpenOptions): DiskFile {
+      if (how.write && path.startsWith('/ts/member/wal/')) {
+        const lock = this.lock('/ts/member/lock');
+        this.free.push(lock !== undefined);
+        lock?.release();
+      }
+      return super.open(path, how);
+    }
+  }
+  const disk = new WatchedDisk(clock);
+  store(disk, '/s.db', await snapshotOf(sample));
+  const initialCluster = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380';
+  await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/ts', initialCluster });
+  disk.free.length = 0;
+  await makeSole(toolOn(disk), { ...options, dataDir: '/ts' });
+  expect(disk.free.length).toBeGreaterThan(0);
+  expect(disk.free).not.toContain(true);
+  expect(disk.lock('/ts/member/lock')).toBeDefined();
+});
+
+it('who is removed is named in the log', async () => {
+  const disk = new FaultyDisk(clock);
+  await etcdAt(disk, '/e', two, logged);
+  await makeSole(toolOn(disk), options);
+  const segment = disk.list('/e/member/wal').find((name) => name.endsWith('.wal')) as string;
+  const change = ConfChangeCodec.encode({ id: 0n, type: 1, nodeId: 11n, context: new Uint8Array(0) });
+  expect(load(disk, `/e/member/wal/${segment}`).includes(Buffer.from(change))).toBe(true);
+});

@@ -1,0 +1,66 @@
+// A bbolt file that is written anew: the old one stays until the new one is whole and durable.
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
+import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
+import type { Progress } from '../../../../src/server/offline/tool.ts';
+import { writeBolt } from '../../../../src/server/offline/write-bolt.ts';
+import { SimDisk } from '../../../simulation/sim-disk.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { ArrayView, fileOf } from '../../store/bbolt/harness.ts';
+import { database, etcdAt } from './etcd-dir.ts';
+import { load, newDisk, put, store, toolOn } from './harness.ts';
+
+const clock = new RealClock();
+const rows = Array.from({ length: 60 }, (_, i) => put(i + 2, 0, `k${i}`, 'x'.repeat(4000)));
+const db = '/e/member/snap/db';
+
+it('what is written is told, piece by piece, up to all of it', async () => {
+  const disk = newDisk();
+  const told: Progress[] = [];
+  const content = database({ index: 2, rows });
+  const bytes = await writeBolt({ ...toolOn(disk), progress: (p) => told.push(p) }, new ArrayView(content), '/db');
+  expect(load(disk, '/db').equals(await fileOf(content))).toBe(true);
+  expect(bytes).toBe(load(disk, '/db').length);
+  expect(told.length).toBeGreaterThan(2);
+  expect(told.at(-1)).toEqual({ what: 'copy', bytes, totalBytes: bytes });
+  expect(told.map((p) => p.bytes)).toEqual([...new Set(told.map((p) => p.bytes))].sort((a, b) => a - b));
+  expect(disk.list('/')).toEqual(['db']);
+});
+
+it.each(['write', 'sync', 'rename'] as const)('a failed %s leaves the old file, and no other', async (failing) => {
+  const disk = new FaultyDisk(clock);
+  await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+  const before = load(disk, db);
+  disk.fault = (op, path) => (op === failing && path.endsWith('db.tmp.new') ? 'ENOSPC' : undefined);
+  await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
+    `Failed to defragment etcd data[/e] (${failing} /e/member/snap/db.tmp.new: no space left on device)`,
+  );
+  expect(disk.list('/e/member/snap')).toEqual(['db']);
+  expect(load(disk, db).equals(before)).toBe(true);
+});
+
+it('the new file is durable under its name', async () => {
+  const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
+  await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+  // Room that nothing uses, as after deletes.
+  store(disk, db, Buffer.concat([load(disk, db), Buffer.alloc(1 << 20)]));
+  disk.settle();
+  const hash = await hashKv(toolOn(disk), '/e', 0);
+  const { bytesBefore, bytesAfter } = await defragDataDir(toolOn(disk), '/e');
+  expect(bytesBefore - bytesAfter).toBe(1 << 20);
+  disk.crash();
+  expect(load(disk, db).length).toBe(bytesAfter);
+  expect(await hashKv(toolOn(disk), '/e', 0)).toEqual(hash);
+});
+
+it('buckets that no etcd has are not thrown away', async () => {
+  const disk = newDisk();
+  await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+  const file = load(disk, db);
+  file.write('alarn', file.lastIndexOf('alarm'));
+  store(disk, db, file);
+  await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow('Failed to defragment etcd data[/e] (buckets that no etcd has: alarn)');
+  expect(load(disk, db).equals(file)).toBe(true);
+});

@@ -1,0 +1,28 @@
+// A peer's state is told when it changes, not each time that somebody sees it.
+import { expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MetricsRegistry } from '../../../../src/base/metrics.ts';
+import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
+import { PeerStatus } from '../../../../src/server/peer/peer-status.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+it('counts as active from the first success to the first failure behind it', () => {
+  const clock = new ManualClock();
+  const told: unknown[] = [];
+  const log = {
+    ...silentLog,
+    info: (message: string, fields?: object) => void told.push([message, fields]),
+    warn: (message: string, fields?: object) => void told.push([message, fields]),
+  };
+  const status = new PeerStatus({ clock, log, local: 1n, id: 2n, metrics: new PeerMetrics(new MetricsRegistry()) });
+  status.down('dial', 'away');
+  expect([status.since, told]).toEqual([undefined, []]);
+  for (clock.now = 5; clock.now < 8; clock.now++) status.up();
+  expect([status.since, told]).toEqual([5, [['peer became active', { 'peer-id': 2n }]]]);
+  status.down('write', 'EPIPE');
+  status.down('write', 'away');
+  expect([status.since, told.slice(1)]).toEqual([
+    undefined,
+    [['peer became inactive (message send to peer failed)', { 'peer-id': 2n, error: 'failed to write (EPIPE)' }]],
+  ]);
+});

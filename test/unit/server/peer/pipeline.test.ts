@@ -1,0 +1,98 @@
+// Posts to a peer: a few at once, a queue with an end, and what each answer means.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { newMessage } from '../../../../src/raft/message.ts';
+import { MessageType } from '../../../../src/raft/types.ts';
+import type { Answer, AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { Pipeline } from '../../../../src/server/peer/pipeline.ts';
+
+type Done = (error: Error | undefined, answer: Answer | undefined) => void;
+
+let posts: { readonly options: AskOptions; readonly done: Done; cancelled: boolean }[];
+let told: string[];
+let pipeline: Pipeline;
+
+beforeEach(() => {
+  [posts, told] = [[], []];
+  const ask = (options: AskOptions, done: Done): { cancel(): void } => {
+    const post = { options, done, cancelled: false };
+    posts.push(post);
+    return { cancel: () => (post.cancelled = true) };
+  };
+  pipeline = new Pipeline({
+    own: { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] },
+    peer: 2n,
+    client: { ask } as unknown as PeerClient,
+    log: silentLog,
+    onUp: () => told.push('up'),
+    onDown: (what, error) => told.push(`down: ${what} ${error}`),
+    onSent: (bytes) => told.push(`sent ${bytes > 0}`),
+    onFailed: () => told.push('failed'),
+    onRemoved: () => told.push('removed'),
+  });
+});
+
+const message = (bytes = 1) => ({ ...newMessage(MessageType.MsgApp, 2n), from: 1n, context: new Uint8Array(bytes) });
+const answer = (status: number, text = ''): Answer => ({ status, headers: {}, body: Buffer.from(`${text}\n`) });
+const sendUntilFull = (bytes?: number): number => {
+  for (let n = 0; ; n++) if (!pipeline.send(message(bytes))) return n;
+};
+
+it('has four posts under way, and the next when one is answered', () => {
+  for (let i = 0; i < 6; i++) expect(pipeline.send(message())).toBe(true);
+  expect(posts.length).toBe(4);
+  expect(posts[0]?.options).toMatchObject({ method: 'POST', path: '/raft', timeoutMs: 30_000 });
+  posts[0]?.done(undefined, answer(204));
+  expect(posts.length).toBe(5);
+  posts[1]?.done(new Error('away'), undefined);
+  expect(posts.length).toBe(6);
+  expect(told).toEqual(['up', 'sent true', 'down: write away', 'failed']);
+});
+
+describe('has room', () => {
+  it('for 64 messages beside the four', () => {
+    expect(sendUntilFull()).toBe(68);
+    posts[0]?.done(undefined, answer(204));
+    expect(sendUntilFull()).toBe(1);
+  });
+
+  it('for 64 MiB of them', () => {
+    const n = sendUntilFull(4 << 20);
+    expect(n).toBe(4 + 16);
+    posts[0]?.done(undefined, answer(204));
+    expect(sendUntilFull(4 << 20)).toBe(1);
+  });
+});
+
+it.each([
+  [403, 'the member was removed: removed member', true],
+  [403, 'somebody else’s refusal', false],
+  [410, 'removed member', false],
+  [412, 'cluster ID mismatch', false],
+  [500, 'error processing raft message', false],
+])('an answer of %i, “%s”, is a failure; it tells this member to go: %s', (status, text, removed) => {
+  pipeline.send(message());
+  posts[0]?.done(undefined, answer(status, text));
+  expect(told).toEqual([...(removed ? ['removed'] : []), `down: write ${text}`, 'failed']);
+});
+
+it('a refusal of what another member asked, and this one passes on, does not tell this one to go', () => {
+  pipeline.send({ ...message(), from: 3n });
+  posts[0]?.done(undefined, answer(403, 'cannot process message from removed member'));
+  expect(told).toEqual(['down: write cannot process message from removed member', 'failed']);
+});
+
+it('a stop ends all of it, and says nothing more', () => {
+  for (let i = 0; i < 6; i++) pipeline.send(message());
+  pipeline.stop();
+  expect(posts.map((p) => p.cancelled)).toEqual([true, true, true, true]);
+  posts[0]?.done(undefined, answer(204));
+  expect([pipeline.send(message()), posts.length, told]).toEqual([false, 4, []]);
+});
+
+it('sixty-four mebibytes that wait are not too many yet', () => {
+  const each = 4 << 20;
+  const around = MessageCodec.encode(message(each)).length - each;
+  expect(sendUntilFull(each - around)).toBe(4 + 17);
+});

@@ -1,0 +1,98 @@
+// The way to a peer, measured: how long it takes, and whether the clocks agree.
+import { beforeEach, expect, it } from 'vitest';
+import { type LogFields, silentLog } from '../../../../src/base/log.ts';
+import type { Answer, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { Prober } from '../../../../src/server/peer/prober.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+type Done = (error: Error | undefined, answer: Answer | undefined) => void;
+
+let clock: ManualClock;
+let asked: Done[];
+let cancelled: number;
+let roundTrips: number[];
+let warnings: [string, LogFields | undefined][];
+let prober: Prober;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  [asked, cancelled, roundTrips, warnings] = [[], 0, [], []];
+  const ask = (_options: unknown, done: Done): { cancel(): void } => {
+    asked.push(done);
+    return { cancel: () => cancelled++ };
+  };
+  prober = new Prober({
+    peer: 2n,
+    client: { ask } as unknown as PeerClient,
+    clock,
+    log: { ...silentLog, warn: (message, fields) => void warnings.push([message, fields]) },
+    onRoundTrip: (seconds) => roundTrips.push(seconds),
+  });
+});
+
+const runTo = (ms: number): void => {
+  while (clock.turn(ms - clock.now));
+  clock.now = ms;
+};
+/** The peer's clock, `driftMs` behind this one's, in Go's nanoseconds. */
+const answer = (driftMs: number, tookMs: number): void => {
+  clock.now += tookMs;
+  const now = new Date(clock.now - tookMs / 2 - driftMs).toISOString().replace('Z', '123456Z');
+  asked.shift()?.(undefined, { status: 200, headers: {}, body: Buffer.from(`{"OK":true,"Now":"${now}"}`) });
+};
+
+it('asks every four seconds, one question at a time, and tells every thirty', () => {
+  runTo(3999);
+  expect(asked.length).toBe(0);
+  runTo(4000);
+  answer(0, 100);
+  runTo(8000);
+  answer(0, 200);
+  runTo(17_000);
+  expect(asked.length).toBe(1);
+  runTo(29_999);
+  expect(roundTrips).toEqual([]);
+  runTo(30_000);
+  // A new one counts for an eighth.
+  expect(roundTrips).toEqual([0.1125]);
+  runTo(59_000);
+  expect([roundTrips.length, warnings]).toEqual([1, []]);
+});
+
+it.each([
+  [1000, false],
+  [1001, true],
+  [-1001, true],
+])('a clock that is %i ms behind is worth a warning: %s', (driftMs, warns) => {
+  runTo(4000);
+  answer(driftMs, 100);
+  runTo(30_000);
+  expect(warnings).toEqual(
+    warns ? [['prober found high clock drift', { 'remote-peer-id': 2n, 'clock-drift': `${driftMs / 1000}s`, rtt: '100ms' }]] : [],
+  );
+});
+
+it('a peer that does not answer, or not as it should, is told of every five seconds until it does', () => {
+  runTo(4000);
+  asked.shift()?.(new Error('away'), undefined);
+  runTo(5000);
+  runTo(8000);
+  asked.shift()?.(undefined, { status: 404, headers: {}, body: Buffer.from('') });
+  runTo(10_000);
+  runTo(12_000);
+  asked.shift()?.(undefined, { status: 200, headers: {}, body: Buffer.from('{"Now":"yesterday"}') });
+  runTo(15_000);
+  expect(warnings.map(([message, fields]) => [message, fields?.['error']])).toEqual(
+    ['away', 'unexpected answer with status 404', 'unexpected answer with status 200'].map((e) => ['prober detected unhealthy status', e]),
+  );
+  runTo(16_000);
+  answer(0, 10);
+  runTo(20_000);
+  expect(warnings).toHaveLength(3);
+});
+
+it('a stop ends the question and the next ones', () => {
+  runTo(4000);
+  prober.stop();
+  expect([cancelled, clock.turn()]).toEqual([1, false]);
+});

@@ -1,0 +1,210 @@
+// Who is believed that this member was removed: not one that was forced to go on alone while the others serve.
+import { beforeEach, expect, it } from 'vitest';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { type MemberId, noMember } from '../../../../src/raft/types.ts';
+import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { RemovalNotices } from '../../../../src/server/peer/removal-notices.ts';
+import { SplitOff } from '../../../../src/server/peer/split-off.ts';
+import { clock } from '../bootstrap/harness.ts';
+
+const voters = (...ids: bigint[]): ClusterMember[] => ids.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false }));
+
+let nowMs: number;
+let leader: MemberId;
+/** How long ago member 2 was forced to go on alone, seconds; undefined if it does not say so. */
+let forcedAgo: number | undefined;
+/** How long ago members 1 and 3 had a leader without member 2, seconds. */
+let ownAgo: number | undefined;
+let theirAgo: number | undefined;
+/** How far the clock of member 2 is ahead of the others', seconds. */
+let aheadSeconds: number;
+/** For how long member 1 has had a leader, and when its newest write was, seconds. */
+let ledSeconds: number;
+let newestTime: number;
+let members: readonly ClusterMember[];
+let removed: number;
+/** By which member, if it was forced to go on alone. */
+let forcedBy: MemberId | undefined;
+let warnings: number;
+let notices: RemovalNotices;
+let disk: MemoryDisk;
+const without = (ago: number | undefined): Map<MemberId, number> => new Map(ago === undefined ? [] : [[2n, ago]]);
+const nowSeconds = 1_798_099_550;
+const start = (): void => {
+  notices = new RemovalNotices({
+    memberId: 1n,
+    clock: { mono: () => nowMs },
+    log: { ...silentLog, warn: () => warnings++ },
+    leader: () => leader,
+    members: () => members,
+    splitOff: new SplitOff({ disk, log: silentLog, memberDir: 'member' }),
+    ownStanding: () => ({ forcedOut: new Map(), goneOnWithout: without(ownAgo), nowSeconds }),
+    ledSeconds: () => ledSeconds,
+    newestTime,
+    standingOf: (peer, done) =>
+      done(
+        peer === 2n
+          ? {
+              forcedOut: new Map(forcedAgo === undefined ? [] : [[1n, forcedAgo]]),
+              goneOnWithout: new Map(),
+              nowSeconds: nowSeconds + aheadSeconds,
+            }
+          : { forcedOut: new Map(), goneOnWithout: without(theirAgo), nowSeconds },
+      ),
+    onRemoved: (by) => {
+      removed++;
+      forcedBy = by;
+    },
+  });
+};
+beforeEach(() => {
+  [forcedAgo, ownAgo, theirAgo] = [undefined, undefined, undefined];
+  [aheadSeconds, ledSeconds, newestTime] = [0, 0, 0];
+  [nowMs, leader, members, removed, forcedBy, warnings] = [0, noMember, voters(1n, 2n, 3n), 0, undefined, 0];
+  disk = new MemoryDisk(clock);
+  disk.mkdir('member', 0o700);
+  start();
+  nowMs = 30_000;
+});
+
+it('a notice is ignored while there is another leader, or this member leads, and logged once', () => {
+  for (leader of [3n, 1n]) for (nowMs = 30_000; nowMs < 100_000; nowMs += 1000) notices.received(2n);
+  expect([removed, warnings]).toEqual([0, 1]);
+});
+
+it('without a leader, or from it, a majority is believed at once', () => {
+  notices.received(2n);
+  notices.received(2n);
+  expect(removed).toBe(0);
+  leader = 3n;
+  notices.received(3n);
+  expect(removed).toBe(1);
+});
+
+it('one of two others is believed when no leader appears for half a minute', () => {
+  notices.received(2n);
+  nowMs = 59_000;
+  notices.received(2n);
+  leader = 3n;
+  notices.received(2n);
+  leader = noMember;
+  notices.received(2n);
+  nowMs = 88_000;
+  notices.received(2n);
+  expect(removed).toBe(0);
+  nowMs = 89_000;
+  notices.received(2n);
+  expect(removed).toBe(1);
+});
+
+it('the only other voter is believed, and anybody while no members are known', () => {
+  members = voters(1n, 2n);
+  notices.received(2n);
+  members = [];
+  notices.received(4n);
+  expect(removed).toBe(2);
+});
+
+it('a member that has just started believes everybody: its cluster may have been given up while it was down', () => {
+  [nowMs, leader] = [29_999, 3n];
+  notices.received(2n);
+  expect([removed, forcedBy]).toEqual([1, noMember]);
+});
+
+it.each([
+  ['this one', 20, undefined],
+  ['another member', undefined, 20],
+  ['the killed one, which had not saved its last time', 68, undefined],
+])('unless %s had a leader after that peer was forced to go on alone', (_, own, theirs) => {
+  [nowMs, forcedAgo, ownAgo, theirAgo] = [0, 60, own, theirs];
+  notices.received(2n);
+  expect([removed, warnings]).toEqual([0, 1]);
+  // However long the next leader takes, and after each restart.
+  for (; nowMs < 3_600_000; nowMs += 60_000) notices.received(2n);
+  start();
+  notices.received(2n);
+  expect(removed).toBe(0);
+});
+
+it('a peer that was forced to go on alone when the cluster had been lost for a while is believed', () => {
+  [nowMs, forcedAgo, ownAgo, theirAgo] = [0, 60, 75, 80];
+  notices.received(2n);
+  expect([removed, forcedBy]).toEqual([1, 2n]);
+});
+
+it('also if a member that has joined it since, at the address of a former one, is heard first', () => {
+  [nowMs, forcedAgo] = [0, 60];
+  notices.received(3n);
+  expect([removed, forcedBy]).toEqual([1, 2n]);
+});
+
+it('a member that was removed by the others hears nothing of one that split off before', () => {
+  [nowMs, forcedAgo, ownAgo] = [0, 60, 20];
+  notices.received(3n);
+  expect([removed, forcedBy]).toEqual([1, noMember]);
+});
+
+it('a clock that is wrong since the restart does not make it so: the dates are right', () => {
+  // All clocks of the majority are two hours ahead.
+  [nowMs, forcedAgo, ownAgo, theirAgo, aheadSeconds] = [0, 60, 7220, 7220, -7200];
+  notices.received(2n);
+  expect([removed, warnings]).toEqual([0, 1]);
+});
+
+it.each([
+  ['a leader since before that', 62, 0, 0],
+  ['a leader only since then', 61, 0, 1],
+  ['a write from after that', 0, nowSeconds - 49, 0],
+  ['no write from after that, for certain', 0, nowSeconds - 50, 1],
+  ['a write from a time that has not come yet', 0, nowSeconds + 1, 1],
+])('without any note, this member judges by what it has: %s', (_, led, newest, ends) => {
+  [nowMs, forcedAgo, ledSeconds, newestTime] = [0, 60, led, newest];
+  start();
+  notices.received(2n);
+  expect(removed).toBe(ends);
+});
+
+it('a pause without a leader does not end a member either whose cluster went on', () => {
+  [forcedAgo, ownAgo] = [600, 20];
+  for (nowMs = 100_000; nowMs < 200_000; nowMs += 1000) notices.received(2n);
+  expect(removed).toBe(0);
+});
+
+it('an etcd without which the cluster went on may have been forced: the next leader shows that', () => {
+  [nowMs, ownAgo] = [0, 20];
+  for (; nowMs < 300_000; nowMs += 1000) notices.received(2n);
+  leader = 3n;
+  for (; nowMs < 320_000; nowMs += 1000) notices.received(2n);
+  expect([removed, warnings]).toEqual([0, 1]);
+});
+
+it('if none appears for ten minutes, or the others agree, it is believed', () => {
+  [nowMs, ownAgo] = [0, 20];
+  notices.received(2n);
+  notices.received(2n);
+  nowMs = 599_000;
+  notices.received(2n);
+  expect(removed).toBe(0);
+  nowMs = 600_000;
+  notices.received(2n);
+  expect(removed).toBe(1);
+  start();
+  nowMs = 700_000;
+  notices.received(2n);
+  notices.received(3n);
+  expect(removed).toBe(2);
+});
+
+it('a member that has split off is not believed when this one restarts, or its cluster pauses', () => {
+  leader = 3n;
+  for (nowMs = 30_000; nowMs <= 40_000; nowMs += 1000) notices.received(2n);
+  leader = noMember;
+  for (nowMs = 41_000; nowMs <= 100_000; nowMs += 1000) notices.received(2n);
+  start();
+  notices.received(2n);
+  expect(removed).toBe(0);
+  // The others are still believed.
+  notices.received(3n);
+  expect(removed).toBe(1);
+});

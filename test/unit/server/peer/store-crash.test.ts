@@ -1,0 +1,69 @@
+// A member goes down at any disk operation while it receives a store: there is the whole store afterwards, or none.
+import { expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
+import { receiveStore } from '../../../../src/server/peer/store-receiver.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { indexReceived } from '../../../../src/server/start/index-received.ts';
+import type { HttpRequest } from '../../../../src/wire/http.ts';
+import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
+import { compare, open } from '../../store/revlog/harness.ts';
+import { StepClock } from '../../store/step-clock.ts';
+import { Leader } from './store-delivery.ts';
+
+it('is there whole or not at all', async () => {
+  const leader = new Leader(1, 150);
+  const body = await leader.body();
+  const dir = 'member/snap';
+  const path = `${dir}/000000000000000a.snap.db`;
+  let [whole, none, crashes] = [0, 0, 0];
+  for (let k = 1; ; k++) {
+    const clock = new StepClock();
+    const disk = new SimDisk({ clock, random: new SeededRandom(k) });
+    disk.mkdir(dir, 0o700);
+    disk.settle();
+    disk.crashAt = disk.operations + k;
+    const { epoch } = disk;
+    let taken = false;
+    const live = async (): Promise<void> => {
+      try {
+        const buildIndex = (at: string): Promise<void> => indexReceived(at, { disk, clock, log: silentLog });
+        const inbox = new StoreInbox({ disk, clock, dir, databasePath: () => path, buildIndex });
+        const request = { pause: () => undefined, resume: () => undefined } as unknown as HttpRequest;
+        receiveStore(request, inbox, {
+          begins: () => undefined,
+          arrived: () => undefined,
+          done: (refusal) => (taken = refusal === undefined),
+        });
+        for (let at = 0; at < body.length; at += 3000) {
+          request.onData?.(body.subarray(at, at + 3000));
+          clock.step(1000);
+        }
+        await clock.run(() => taken || disk.epoch !== epoch);
+      } catch (error) {
+        if (!(error instanceof SimCrash)) throw error;
+      }
+    };
+    await live();
+    if (disk.epoch === epoch) {
+      expect(taken).toBe(true);
+      break;
+    }
+    crashes++;
+    const snapshotter = new Snapshotter({ disk, dir, log: silentLog });
+    snapshotter.removeOrphans();
+    if (disk.stat(path) === undefined) {
+      none++;
+      // Raft had not heard of it.
+      expect([taken, disk.list(dir)]).toEqual([false, []]);
+      continue;
+    }
+    whole++;
+    const opened = open(disk, new StepClock(), { dir: path });
+    compare(opened, leader.model, leader.random);
+    opened.abandon();
+  }
+  expect(crashes).toBeGreaterThan(30);
+  expect([none > 0, whole > 0]).toEqual([true, true]);
+});

@@ -1,0 +1,150 @@
+/** A leader's store, and a member that receives its files. The network is left out: the body of the request is a buffer. */
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { newMessage } from '../../../../src/raft/message.ts';
+import { type Message, MessageType } from '../../../../src/raft/types.ts';
+import type { HeldFiles } from '../../../../src/server/peer/store-format.ts';
+import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
+import { receiveStore, type StoreRefusal } from '../../../../src/server/peer/store-receiver.ts';
+import { writeStore } from '../../../../src/server/peer/store-sender.ts';
+import { indexReceived } from '../../../../src/server/start/index-received.ts';
+import { pageLayout } from '../../../../src/store/index/page-format.ts';
+import type { StoreFiles } from '../../../../src/store/backend.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import type { HttpRequest } from '../../../../src/wire/http.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { compare, drawOp, drive, ManualClock, Model, open, settle } from '../../store/revlog/harness.ts';
+
+export const snapshotOf = (index: number, term = 2): Message => ({
+  ...newMessage(MessageType.MsgSnap, 2n),
+  from: 1n,
+  term,
+  snapshot: { data: Buffer.from('members'), metadata: { index, term, confState: undefined } },
+});
+
+/** A store of some segments, in which rows were superseded. */
+export class Leader {
+  readonly clock = new ManualClock();
+  readonly disk = new MemoryDisk(this.clock);
+  readonly model = new Model();
+  readonly random: SeededRandom;
+  readonly backend: LogBackend;
+
+  constructor(seed = 1, changes = 600) {
+    this.random = new SeededRandom(seed);
+    this.disk.mkdir('/data/snap', 0o700);
+    this.backend = open(this.disk, this.clock);
+    this.change(changes);
+  }
+
+  change(changes: number): void {
+    for (let i = 0; i < changes; i++) {
+      const op = drawOp(this.random, this.model, { keys: 100, valueBytes: 300 });
+      this.model.apply(op);
+      drive(this.backend, op, this.model.index);
+      if (i % 50 === 0) while (this.clock.turn(100));
+    }
+  }
+
+  files(): Promise<StoreFiles> {
+    return settle(
+      this.clock,
+      this.backend.files(() => undefined),
+    );
+  }
+
+  /** The body of the request with which the store is sent. */
+  async body(held: HeldFiles['files'] = {}, term = 2, index: number = pageLayout.runs): Promise<Buffer> {
+    return this.bodyOf(await this.files(), held, term, index);
+  }
+
+  /** The same for files that were fixed before. */
+  async bodyOf(files: StoreFiles, held: HeldFiles['files'], term: number, index: number): Promise<Buffer> {
+    const pieces: Buffer[] = [];
+    const to = {
+      isOver: false,
+      write: (piece: Uint8Array, written?: () => void) => {
+        pieces.push(Buffer.from(piece));
+        written?.();
+        return Promise.resolve();
+      },
+    };
+    const thread = this.disk.thread();
+    const options = {
+      message: snapshotOf(files.consistentIndex, term),
+      files,
+      held: { format: 1, index, isBusy: false, files: held },
+      thread,
+    };
+    await settle(this.clock, writeStore(to, options));
+    files.release();
+    return Buffer.concat(pieces);
+  }
+}
+
+export interface Outcome {
+  readonly refusal: StoreRefusal | undefined;
+  readonly index: number | undefined;
+}
+
+export class Receiver {
+  readonly clock = new ManualClock();
+  readonly disk = new FaultyDisk(this.clock);
+  readonly inbox: StoreInbox;
+  freeBytes = 2 ** 40;
+
+  constructor() {
+    this.disk.mkdir('snap', 0o700);
+    this.disk.freeBytes = () => this.freeBytes;
+    const { disk, clock } = this;
+    this.inbox = new StoreInbox({
+      disk,
+      clock,
+      dir: 'snap',
+      databasePath: (index) => `snap/${index}.snap.db`,
+      buildIndex: (dir) => indexReceived(dir, { disk, clock, log: silentLog }),
+    });
+  }
+
+  begin(): Delivered {
+    return new Delivered(this);
+  }
+
+  /** Has disk and timers do what is due within a second. */
+  async settle(): Promise<void> {
+    for (let idle = 0; idle < 3;) {
+      idle = this.clock.turn(1000) ? 0 : idle + 1;
+      for (let k = 0; k < 20; k++) await Promise.resolve();
+    }
+  }
+
+  /** Opens the received store and compares it with the leader's. */
+  compare(index: number, { model, random }: Leader): void {
+    const opened = open(this.disk, this.clock, { dir: `snap/${index}.snap.db` });
+    compare(opened, model, random);
+    opened.abandon();
+  }
+}
+
+/** One request. */
+export class Delivered {
+  readonly outcomes: Outcome[] = [];
+  begun = 0;
+  arrived = 0;
+  paused = false;
+  readonly request = { pause: () => (this.paused = true), resume: () => (this.paused = false) } as unknown as HttpRequest;
+
+  constructor({ inbox }: Receiver) {
+    receiveStore(this.request, inbox, {
+      begins: () => this.begun++,
+      arrived: () => this.arrived++,
+      done: (refusal, message) => this.outcomes.push({ refusal, index: message?.snapshot?.metadata?.index }),
+    });
+  }
+
+  send(bytes: Uint8Array, chunkBytes = 10_000): this {
+    for (let at = 0; at < bytes.length; at += chunkBytes) this.request.onData?.(bytes.subarray(at, at + chunkBytes));
+    return this;
+  }
+}

@@ -1,0 +1,44 @@
+// Which files of a store travel past the system's page cache.
+import { expect, it } from 'vitest';
+import { type Disk, uncachedBytesMin } from '../../../../src/base/disk.ts';
+import { pageLayout } from '../../../../src/store/index/page-format.ts';
+import { Leader, Receiver } from './store-delivery.ts';
+
+/** Counts the bytes that the threads of a disk move with the hint. */
+function countUncached(disk: Disk): { bytes: number } {
+  const counted = { bytes: 0 };
+  const threadOf = disk.thread.bind(disk);
+  disk.thread = (name) => {
+    const thread = threadOf(name);
+    const submit = thread.submit.bind(thread);
+    thread.submit = (ops, done) => {
+      for (const op of ops) if ('position' in op && op.uncached === true) counted.bytes += (op.kind === 'read' ? op.into : op.bytes).length;
+      submit(ops, done);
+    };
+    return thread;
+  };
+  return counted;
+}
+
+it.each([
+  ['none of a small store', 0, pageLayout.runs],
+  ['the segments of a large store, and not its index', uncachedBytesMin, pageLayout.runs],
+  ['none on a member that has to build the index', uncachedBytesMin, 0],
+])('%s', async (_, moreBytes, layout) => {
+  const [leader, receiver] = [new Leader(), new Receiver()];
+  const files = await leader.files();
+  const [first] = files.files;
+  expect(first?.indexLayout).toBeDefined();
+  const segmentBytes = files.files
+    .filter((f) => f.indexLayout === undefined)
+    .map((f) => f.open())
+    .reduce((sum, { file, bytes }) => (file.close(), sum + bytes), 0);
+  const last = files.files.at(-1);
+  Object.assign(last ?? {}, { bytesAbout: (last?.bytesAbout ?? 0) + moreBytes });
+  const [read, written] = [countUncached(leader.disk), countUncached(receiver.disk)];
+  const delivered = receiver.begin().send(await leader.bodyOf(files, {}, 2, layout));
+  await receiver.settle();
+  expect(delivered.outcomes).toEqual([{ refusal: undefined, index: files.consistentIndex }]);
+  const wanted = moreBytes === 0 ? 0 : segmentBytes;
+  expect([read.bytes, written.bytes]).toEqual([wanted, layout === 0 ? 0 : wanted]);
+});

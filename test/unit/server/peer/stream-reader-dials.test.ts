@@ -1,0 +1,333 @@
+// How a stream is dialled, what each answer means, and that nothing is left of one that ended.
+import { EventEmitter, once } from 'node:events';
+import type { ClientRequest } from 'node:http';
+import { PassThrough } from 'node:stream';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { newMessage } from '../../../../src/raft/message.ts';
+import { type Message, MessageType } from '../../../../src/raft/types.ts';
+import { encoderOf } from '../../../../src/server/peer/framing.ts';
+import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { StreamReader } from '../../../../src/server/peer/stream-reader.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+/** A request that this test answers. */
+class Dial extends EventEmitter {
+  readonly options: { readonly method: string; readonly path: string; readonly headers: Readonly<Record<string, string>> };
+  destroyed = false;
+  ended = false;
+
+  constructor(options: Dial['options']) {
+    super();
+    this.options = options;
+  }
+  destroy(): void {
+    this.destroyed = true;
+  }
+  end(): void {
+    this.ended = true;
+    if (connects) this.emit('socket');
+  }
+  answer(statusCode: number, headers: Readonly<Record<string, string>> = { 'x-server-version': '3.7.1' }): EventEmitter {
+    const response = Object.assign(new EventEmitter(), { statusCode, headers, setEncoding: () => undefined });
+    this.emit('response', response);
+    return response;
+  }
+}
+
+const url = 'http://b:1';
+/** Whether a dial connects at once. */
+let connects: boolean;
+let clock: ManualClock;
+let dials: Dial[];
+let told: string[];
+/** Errors that the log names. */
+let warnings: unknown[];
+let messages: Message[];
+let received: number;
+let refuses: Error | undefined;
+let reader: StreamReader;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  [dials, told, warnings, messages, received, refuses, connects] = [[], [], [], [], 0, undefined, true];
+  const open = (to: string, options: Dial['options']): ClientRequest => {
+    expect(to).toBe(url);
+    if (refuses !== undefined) throw refuses;
+    const dial = new Dial(options);
+    dials.push(dial);
+    return dial as unknown as ClientRequest;
+  };
+  reader = new StreamReader({
+    kind: 'message',
+    own: { memberId: 0x1an, clusterId: 0x9cn, serverVersion: '3.7.1', peerUrls: () => ['http://a:1'] },
+    peer: 0x2bn,
+    client: { url, open, failed: (failed: string) => told.push(`failed ${failed}`) } as unknown as PeerClient,
+    clock,
+    log: { ...silentLog, warn: (_message, fields) => void warnings.push(fields?.['error']) },
+    readTimeoutMs: 5000,
+    onMessage: (m) => messages.push(m),
+    onUp: () => told.push('up'),
+    onDown: (what, error) => told.push(`${what}: ${error}`),
+    onReceived: (bytes) => (received += bytes),
+    onRemoved: () => told.push('removed'),
+  });
+  reader.start();
+});
+
+const last = (): Dial => dials.at(-1) as Dial;
+const runTo = (ms: number): void => {
+  while (clock.turn(ms - clock.now));
+  clock.now = ms;
+};
+const framed = (index: number): Uint8Array => {
+  const encoder = encoderOf('message');
+  encoder.message({ ...newMessage(MessageType.MsgAppResp, 0x1an), from: 0x2bn, index });
+  return encoder.take();
+};
+const dialling = 'dial 2b on stream Message';
+const lost = (what: string): string[] => [`failed ${url}`, what];
+
+it('says who asks whom', () => {
+  expect(last().options).toMatchObject({ method: 'GET', path: '/raft/stream/message/1a' });
+  expect(last().options.headers).toMatchObject({ 'X-Server-From': '1a', 'X-Raft-To': '2b', 'X-Etcd-Cluster-ID': '9c' });
+  expect([last().ended, told]).toEqual([true, []]);
+});
+
+it('gives what comes, until the peer ends it; then it is dialled again', () => {
+  const stream = last().answer(200);
+  expect(told).toEqual(['up']);
+  const bytes = framed(7);
+  runTo(1000);
+  stream.emit('data', bytes);
+  expect([messages.map((m) => m.index), received]).toEqual([[7], bytes.length]);
+  stream.emit('end');
+  expect(told).toEqual(['up', ...lost('read stream Message: EOF')]);
+  expect([dials.length, last().destroyed]).toEqual([1, true]);
+  // The last dial is long ago, so that the next one need not wait.
+  runTo(1000);
+  expect(dials).toHaveLength(2);
+  // What the old one still says is over.
+  stream.emit('data', framed(8));
+  stream.emit('aborted');
+  dials[0]?.emit('error', new Error('late'));
+  expect([messages.length, told.length, dials.length]).toEqual([1, 3, 2]);
+});
+
+it.each<[string, (dial: Dial, stream: EventEmitter) => unknown, string]>([
+  ['is cut', (_, stream) => stream.emit('aborted'), 'unexpected EOF'],
+  ['fails', (_, stream) => stream.emit('error', new Error('ECONNRESET')), 'ECONNRESET'],
+  ['fails as a request', (dial) => dial.emit('error', new Error('EPIPE')), 'EPIPE'],
+  [
+    'has no messages in it',
+    (_, stream) => stream.emit('data', Buffer.alloc(16, 255)),
+    'a record of 18446744073709552000 bytes is above the limit of 536870912',
+  ],
+])('a stream that %s is lost while reading', (_, end, error) => {
+  end(last(), last().answer(200));
+  expect(told).toEqual(['up', ...lost(`read stream Message: ${error}`)]);
+});
+
+it('is dialled ten times a second at most', () => {
+  for (let i = 1; i <= 3; i++) {
+    last().emit('error', new Error('away'));
+    runTo(i * 100 - 1);
+    expect(dials).toHaveLength(i);
+    runTo(i * 100);
+    expect(dials).toHaveLength(i + 1);
+  }
+  // Two heads of one failure are one.
+  expect(told).toEqual(Array.from({ length: 3 }, () => lost(`${dialling}: away`)).flat());
+});
+
+it('a connection that takes long is not a silent one: the client has its own limits for that', () => {
+  connects = false;
+  last().emit('error', new Error('away'));
+  runTo(100);
+  runTo(9000);
+  expect([dials.length, told.length]).toEqual([2, 2]);
+  last().emit('socket');
+  runTo(13_000);
+  last().answer(200);
+  expect([dials.length, told.at(-1)]).toEqual([2, 'up']);
+});
+
+it('a dial that cannot be made at all is one that failed', () => {
+  last().emit('error', new Error('away'));
+  refuses = new Error('Invalid URL');
+  runTo(100);
+  expect(told.slice(2)).toEqual(lost(`${dialling}: Invalid URL`));
+  refuses = undefined;
+  runTo(200);
+  expect(dials).toHaveLength(2);
+  last().answer(200);
+  expect(told.at(-1)).toBe('up');
+});
+
+describe('an answer', () => {
+  it.each([
+    [410, 'gone', 'the member has been permanently removed from the cluster'],
+    [412, ' cluster ID mismatch\n', 'cluster ID mismatch'],
+    [404, 'error sender not found\n', 'error sender not found'],
+    [404, '', 'could not find the member'],
+    [500, 'x\n', 'unhandled error "x" (status 500)'],
+  ])('of %i, %j, refuses the stream', (status, text, error) => {
+    const response = last().answer(status);
+    response.emit('data', text);
+    expect(told).toEqual([]);
+    response.emit('end');
+    expect(told).toEqual([...(status === 410 ? ['removed'] : []), ...lost(`${dialling}: ${error}`)]);
+  });
+
+  it('that refuses is read to 1 KiB, and may break off', () => {
+    const response = last().answer(404);
+    for (const part of ['a'.repeat(1023), 'bb', 'cc']) response.emit('data', part);
+    response.emit('end');
+    expect(told[1]).toBe(`${dialling}: ${'a'.repeat(1023)}bb`);
+    runTo(100);
+    last().answer(404).emit('error', new Error('ECONNRESET'));
+    expect(told[3]).toBe(`${dialling}: ECONNRESET`);
+  });
+
+  it.each([{}, { 'x-server-version': '2.0.9' }])('of a server without streams (%j) is none', (headers) => {
+    last().answer(200, headers);
+    expect(told).toEqual(lost(`${dialling}: stream type is unsupported by the peer`));
+  });
+
+  it('that does not come in time is a dead link', () => {
+    runTo(5000);
+    expect(told).toEqual([]);
+    runTo(6250);
+    expect(told).toEqual(lost(`${dialling}: i/o timeout`));
+    expect(dials.map((d) => d.destroyed)).toEqual([true, false]);
+    // An answer to a dial that was given up is nobody's.
+    dials[0]?.answer(200);
+    expect(told).toHaveLength(2);
+  });
+});
+
+describe('a stream that fell silent', () => {
+  let silent: EventEmitter;
+  beforeEach(() => {
+    silent = last().answer(200);
+    runTo(5000);
+    expect(dials).toHaveLength(1);
+    runTo(6250);
+    expect(told).toEqual(['up', ...lost('read stream Message: i/o timeout')]);
+    expect(dials.map((d) => d.destroyed)).toEqual([false, false]);
+  });
+
+  it('is still read, and its own end is no news', () => {
+    silent.emit('data', framed(3));
+    expect(messages.map((m) => m.index)).toEqual([3]);
+    const before = told.length;
+    silent.emit('end');
+    expect([told.length, dials.map((d) => d.destroyed)]).toEqual([before, [true, false]]);
+    silent.emit('data', framed(4));
+    expect(messages).toHaveLength(1);
+  });
+
+  it('goes when another one is there', () => {
+    last().answer(200);
+    expect([dials.map((d) => d.destroyed), told.at(-1)]).toEqual([[true, false], 'up']);
+    reader.stop();
+    expect(clock.turn()).toBe(false);
+  });
+
+  it('is given up after a minute', () => {
+    const first = dials[0] as Dial;
+    runTo(61_249);
+    expect(first.destroyed).toBe(false);
+    runTo(61_250);
+    expect(first.destroyed).toBe(true);
+  });
+
+  it('ends with the reader', () => {
+    reader.stop();
+    expect([dials.map((d) => d.destroyed), clock.turn()]).toEqual([[true, true], false]);
+  });
+});
+
+it.each([
+  [5000, 1],
+  [5001, 0],
+])('what waited while the process stood still for %i ms is read: %i', (ms, count) => {
+  const stream = last().answer(200);
+  clock.now += ms;
+  stream.emit('data', framed(1));
+  expect([messages.length, last().destroyed]).toEqual([count, count === 0]);
+});
+
+it('an answer counts as a sign of life', () => {
+  runTo(4000);
+  const stream = last().answer(200);
+  runTo(8000);
+  stream.emit('data', framed(1));
+  runTo(12_000);
+  expect([messages.length, told, dials.length]).toEqual([1, ['up'], 1]);
+});
+
+it('lives as long as something comes within the time', () => {
+  const stream = last().answer(200);
+  for (let ms = 4000; ms <= 40_000; ms += 4000) {
+    runTo(ms);
+    stream.emit('data', framed(ms));
+  }
+  expect([messages.length, told]).toEqual([10, ['up']]);
+});
+
+describe('a stop', () => {
+  it('ends the stream without a word, and nothing is dialled again', () => {
+    const stream = last().answer(200);
+    reader.stop();
+    stream.emit('aborted');
+    expect([last().destroyed, told, clock.turn(), dials.length]).toEqual([true, ['up'], false, 1]);
+  });
+
+  it('ends the wait for the next dial', () => {
+    last().emit('error', new Error('away'));
+    reader.stop();
+    expect([clock.turn(), dials.length]).toEqual([false, 1]);
+    reader.start();
+    expect(dials).toHaveLength(1);
+  });
+});
+
+it('what looked after a stream that ended leaves the next one alone', () => {
+  last().answer(200).emit('end');
+  runTo(100);
+  const stream = last().answer(200);
+  for (let ms = 4000; ms <= 20_000; ms += 4000) {
+    runTo(ms);
+    stream.emit('data', framed(ms));
+  }
+  expect([dials.length, told]).toEqual([2, ['up', ...lost('read stream Message: EOF'), 'up']]);
+});
+
+it('a stream that was silent while the process stood still is not kept beside another', () => {
+  last().answer(200);
+  clock.now = 7000;
+  clock.turn();
+  expect([last().destroyed, told]).toEqual([true, ['up', ...lost('read stream Message: i/o timeout')]]);
+});
+
+it('a peer that stays away is logged once for each reason, and again after it was there', () => {
+  for (const [i, error] of ['away', 'away', 'gone', 'away'].entries()) {
+    last().emit('error', new Error(error));
+    runTo(100 * (i + 1));
+  }
+  expect(warnings).toEqual(['away', 'gone', 'away']);
+  last().answer(200).emit('error', new Error('away'));
+  expect(warnings).toHaveLength(4);
+});
+
+it('a refusal is text, wherever its bytes are parted', async () => {
+  const response = Object.assign(new PassThrough(), { statusCode: 404, headers: {} });
+  last().emit('response', response);
+  const ended = once(response, 'end');
+  const bytes = Buffer.from('für');
+  response.write(bytes.subarray(0, 2));
+  response.end(bytes.subarray(2));
+  await ended;
+  expect(told).toEqual(lost(`${dialling}: für`));
+});

@@ -1,0 +1,144 @@
+// The sending end of a stream: what goes into one write, when a peer that takes nothing is cut, and who is told.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { setFailpoints } from '../../../../src/base/failpoint.ts';
+import { newMessage } from '../../../../src/raft/message.ts';
+import { type Message, MessageType } from '../../../../src/raft/types.ts';
+import { decoderOf } from '../../../../src/server/peer/framing.ts';
+import { StreamWriter } from '../../../../src/server/peer/stream-writer.ts';
+import type { HttpResponse } from '../../../../src/wire/http.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+class Response {
+  bufferedBytes = 0;
+  aborted = false;
+  readonly writes: Uint8Array[] = [];
+  write(bytes: Uint8Array): boolean {
+    this.writes.push(bytes);
+    return true;
+  }
+  abort(): void {
+    this.aborted = true;
+  }
+}
+
+let clock: ManualClock;
+let told: string[];
+let sent: number[];
+let writer: StreamWriter;
+let response: Response;
+const asHttp = (r: Response): HttpResponse => r as unknown as HttpResponse;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  [told, sent] = [[], []];
+  writer = new StreamWriter({
+    kind: 'message',
+    clock,
+    writeTimeoutMs: 5000,
+    onUp: () => told.push('up'),
+    onDown: (error) => told.push(error),
+    onSent: (bytes) => sent.push(bytes),
+  });
+  response = new Response();
+});
+
+const message = (index = 1): Message => ({ ...newMessage(MessageType.MsgAppResp, 2n), from: 1n, index });
+/** Indexes of the messages in a write; a heartbeat is none. */
+const indexesIn = (bytes: Uint8Array | undefined): number[] => {
+  const found: number[] = [];
+  if (bytes !== undefined) decoderOf('message', { local: 2n, remote: 1n }).push(Buffer.from(bytes), (m) => found.push(m.index));
+  return found;
+};
+
+it('takes nothing without a stream, and begins one with a heartbeat', () => {
+  expect([writer.attached, writer.send(message())]).toEqual([false, false]);
+  writer.flush();
+  writer.heartbeat();
+  writer.close('nothing');
+  expect(told).toEqual([]);
+  writer.attach(asHttp(response));
+  expect([writer.attached, told, response.writes.length]).toEqual([true, ['up'], 1]);
+});
+
+it('messages of one turn leave in one write', () => {
+  writer.attach(asHttp(response));
+  for (const index of [5, 6]) expect(writer.send(message(index))).toBe(true);
+  expect(response.writes).toHaveLength(1);
+  writer.flush();
+  writer.flush();
+  expect(response.writes).toHaveLength(2);
+  expect(indexesIn(response.writes[1])).toEqual([5, 6]);
+  expect(sent).toEqual(response.writes.map((bytes) => bytes.length));
+});
+
+it('raft’s heartbeats go as other messages do, unless a failpoint loses them and those of the link', () => {
+  const heartbeat = (index: number): Message => ({ ...newMessage(MessageType.MsgHeartbeat, 2n), from: 1n, index });
+  writer.attach(asHttp(response));
+  expect(writer.send(heartbeat(8))).toBe(true);
+  writer.flush();
+  expect(indexesIn(response.writes[1])).toEqual([8]);
+  setFailpoints({ hit: (name) => (name === 'raftDropHeartbeat' ? '' : undefined), pass: (_name, next) => next(undefined) });
+  try {
+    expect([writer.send(heartbeat(9)), writer.send(message(10))]).toEqual([true, true]);
+    writer.heartbeat();
+    expect(response.writes).toHaveLength(2);
+    writer.flush();
+    expect(indexesIn(response.writes[2])).toEqual([10]);
+  } finally {
+    setFailpoints(undefined);
+  }
+});
+
+describe('a peer that takes little', () => {
+  const limit = 32 * 1024 * 1024;
+  beforeEach(() => writer.attach(asHttp(response)));
+
+  it('gets no more beyond 32 MiB, with what waits for its turn', () => {
+    response.bufferedBytes = limit;
+    expect(writer.send(message())).toBe(true);
+    expect(writer.send(message())).toBe(false);
+    response.bufferedBytes = limit - 1000;
+    expect(writer.send(message())).toBe(true);
+  });
+
+  it('is cut when it has taken nothing for the time of a write', () => {
+    const beatAt = (ms: number, buffered: number): void => {
+      clock.now = ms;
+      response.bufferedBytes = buffered;
+      writer.heartbeat();
+    };
+    beatAt(1000, 100);
+    // Less than before: something was taken.
+    beatAt(4000, 50);
+    beatAt(9000, 50);
+    expect(response.aborted).toBe(false);
+    beatAt(9001, 60);
+    expect([response.aborted, writer.attached, told]).toEqual([true, false, ['up', 'i/o timeout']]);
+  });
+
+  it('that has taken all lives, however long ago', () => {
+    clock.now = 100_000;
+    writer.heartbeat();
+    expect([response.aborted, response.writes.length]).toEqual([false, 2]);
+  });
+});
+
+it('a newer stream takes the place of the older one, whose end is no news', () => {
+  writer.attach(asHttp(response));
+  const newer = new Response();
+  clock.now = 100_000;
+  writer.attach(asHttp(newer));
+  expect(response.aborted).toBe(true);
+  writer.detach(asHttp(response), 'closed');
+  expect([writer.attached, told]).toEqual([true, ['up', 'up']]);
+  writer.detach(asHttp(newer), 'closed');
+  expect([writer.attached, told.at(-1), newer.aborted]).toEqual([false, 'closed', false]);
+});
+
+it('a new stream whose head is still on its way is not cut for the time before it', () => {
+  const newer = new Response();
+  newer.bufferedBytes = 100;
+  clock.now = 100_000;
+  writer.attach(asHttp(newer));
+  expect([writer.attached, newer.aborted, told]).toEqual([true, false, ['up']]);
+});

@@ -1,0 +1,62 @@
+// The two lines of each call, at a level that says whether somebody has to look at it.
+import { expect, it } from 'vitest';
+import { KV, Watch } from '../../../../src/api/gen/methods.ts';
+import { Code } from '../../../../src/api/status.ts';
+import { callLog } from '../../../../src/server/proxy/call-log.ts';
+import type { HandledCall } from '../../../../src/wire/observer.ts';
+import { keptLog } from '../bootstrap/harness.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+
+it('a call is told when it begins and when it has ended, also to who counts calls', () => {
+  const { log, lines } = keptLog();
+  const counted: unknown[] = [];
+  const inner = {
+    started: () => void counted.push('started'),
+    handled: (_call: HandledCall, code: Code, ms: number) => void counted.push([code, ms]),
+    received: (bytes: number) => void counted.push(`received ${bytes}`),
+    sent: (bytes: number) => void counted.push(`sent ${bytes}`),
+  };
+  const clock = new TestClock();
+  const observer = callLog({ method: () => inner }, log, clock);
+  const call = { peer: { address: '10.0.0.1:5' } } as HandledCall;
+  const range = observer.method(KV.range as never);
+  range.started();
+  range.received(3);
+  range.sent(4);
+  range.handled(call, Code.OK, 250);
+  expect(counted).toEqual(['started', 'received 3', 'sent 4', [Code.OK, 250]]);
+  const fields = { 'grpc.service': 'etcdserverpb.KV', 'grpc.method': 'Range', 'grpc.method_type': 'unary' };
+  const start = new Date(clock.wall() - 250).toISOString();
+  expect(lines).toMatchObject([
+    { message: 'started call', fields },
+    {
+      message: 'finished call',
+      fields: { ...fields, 'peer.address': '10.0.0.1:5', 'grpc.code': 'OK', 'grpc.time_ms': 250, 'grpc.start_time': start },
+    },
+  ]);
+  observer.method(Watch.watch as never).started();
+  expect(lines.at(-1)?.fields['grpc.method_type']).toBe('bidi_stream');
+});
+
+it.each([
+  ['info', [Code.OK, Code.Canceled, Code.InvalidArgument, Code.NotFound, Code.AlreadyExists, Code.Unauthenticated]],
+  [
+    'warn',
+    [
+      Code.DeadlineExceeded,
+      Code.PermissionDenied,
+      Code.ResourceExhausted,
+      Code.FailedPrecondition,
+      Code.Aborted,
+      Code.OutOfRange,
+      Code.Unavailable,
+    ],
+  ],
+  ['error', [Code.Unknown, Code.Unimplemented, Code.Internal, Code.DataLoss]],
+] as const)('%s: codes %j', (level, codes) => {
+  const { log, lines } = keptLog();
+  const inner = { started() {}, handled() {}, received() {}, sent() {} };
+  const observer = callLog({ method: () => inner }, log, new TestClock()).method(KV.range as never);
+  for (const code of codes) observer.handled({ peer: { address: '' } } as HandledCall, code, 0);
+  expect(lines.map((l) => l.level)).toEqual(codes.map(() => level));
+});

@@ -1,0 +1,109 @@
+// How a proxy follows those that register beside it: from which revision on, what it can read, and when it asks again.
+import { PassThrough } from 'node:stream';
+import { beforeEach, expect, it } from 'vitest';
+import { Cluster } from '../../../../src/api/gen/methods.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+import { callAt, turns } from './fake-members.ts';
+
+let clock: TestClock;
+/** What the members are asked, in order. */
+let asked: unknown[];
+let stored: readonly object[];
+let away: boolean;
+let watch: PassThrough;
+let cancelled: number;
+beforeEach(() => {
+  clock = new TestClock();
+  [asked, stored, away, cancelled] = [[], [], false, 0];
+});
+
+const kv = (key: string, value = ''): object => ({ key: Buffer.from(key), value: Buffer.from(value) });
+const named = (address: string, name: string): string => JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name }) });
+const client = {
+  get: (key: string, options: object) => {
+    asked.push(['get', key, options]);
+    return away ? Promise.reject(new Error('away')) : Promise.resolve({ header: { revision: 10 }, kvs: stored });
+  },
+  watch: (key: string, options: object) => {
+    asked.push(['watch', key, options]);
+    watch = new PassThrough({ objectMode: true });
+    return Object.assign(watch, {
+      cancel: () => {
+        cancelled++;
+        watch.end();
+      },
+    });
+  },
+  // It cannot register itself: that is another matter.
+  grantLease: () => Promise.reject(new Error('away')),
+};
+
+async function start(): Promise<{ readonly proxy: ClusterProxy; readonly members: () => string[] }> {
+  const proxy = new ClusterProxy({
+    upstream: { pass: () => undefined },
+    client,
+    clock,
+    log: silentLog,
+    hostname: 'edge',
+    advertiseClientUrl: 'self:1',
+    resolverPrefix: 'p',
+    resolverTtlSeconds: 60,
+  } as unknown as ConstructorParameters<typeof ClusterProxy>[0]);
+  const table = new HandlerTable();
+  proxy.register(table);
+  await turns();
+  const members = (): string[] => {
+    const list = callAt(table, Cluster.memberList, {}).response?.['members'] as { name: string; clientURLs: string[] }[];
+    return list.map((m) => `${m.name}@${m.clientURLs.join()}`);
+  };
+  return { proxy, members };
+}
+async function tell(...events: readonly object[]): Promise<void> {
+  watch.write({ events });
+  await turns();
+}
+
+it('names whom it finds, and follows what becomes of them from the next revision on', async () => {
+  stored = [kv('p/a', named('a:1', 'ann')), kv('p/b', named('b:1', 'bob'))];
+  const { proxy, members } = await start();
+  expect(asked).toEqual([
+    ['get', 'p', { prefix: true }],
+    ['watch', 'p', { prefix: true, startRevision: 11 }],
+  ]);
+  expect(members()).toEqual(['ann@a:1', 'bob@b:1']);
+  await tell({ type: 1, kv: kv('p/a') }, { type: 0 }, { type: 0, kv: kv('p/c', named('c:1', 'cat')) });
+  expect(members()).toEqual(['bob@b:1', 'cat@c:1']);
+  await tell({ type: 0, kv: kv('p/b', 'none') }, { type: 0, kv: kv('p/c', '{"Addr":"c:2","Metadata":"{\\"name\\":1}"}') });
+  expect(members()).toEqual(['bob@b:1', '@c:2']);
+  await tell({ type: 1, kv: kv('p/b') }, { type: 1, kv: kv('p/c') });
+  expect(members()).toEqual(['edge@self:1']);
+  await proxy.close();
+  await turns();
+  expect([cancelled, asked.length]).toEqual([1, 2]);
+});
+
+it('asks again a second after the members were away, or the watch has ended, and then forgets who has gone', async () => {
+  away = true;
+  const { proxy, members } = await start();
+  expect([asked.length, members()]).toEqual([1, ['edge@self:1']]);
+  away = false;
+  stored = [kv('p/a', named('a:1', 'ann'))];
+  /** Both of its loops wait for the same second. */
+  const pause = async (): Promise<number> => {
+    const before = clock.mono();
+    clock.fire();
+    clock.fire();
+    await turns();
+    return clock.mono() - before;
+  };
+  expect([await pause(), asked.length, members()]).toEqual([1000, 3, ['ann@a:1']]);
+  stored = [kv('p/b', named('b:1', 'bob'))];
+  watch.end();
+  await turns();
+  expect([asked.length, members()]).toEqual([3, ['ann@a:1']]);
+  expect([await pause(), asked.length, members()]).toEqual([1000, 5, ['bob@b:1']]);
+  await proxy.close();
+});

@@ -1,0 +1,24 @@
+// Whom a gRPC proxy names when a client asks for the members: itself, as one that takes part in elections.
+import { expect, it } from 'vitest';
+import { Cluster } from '../../../../src/api/gen/methods.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { InProcessChannel } from '../../../../src/wire/in-process.ts';
+
+it('a proxy alone names itself', async () => {
+  const proxy = new ClusterProxy({
+    upstream: { pass: () => undefined },
+    log: silentLog,
+    hostname: 'edge',
+    advertiseClientUrl: '127.0.0.1:23790',
+    resolverPrefix: '',
+    resolverTtlSeconds: 0,
+  } as unknown as ConstructorParameters<typeof ClusterProxy>[0]);
+  const table = new HandlerTable();
+  proxy.register(table);
+  const channel = new InProcessChannel({ table, clock: new RealClock(), onHandlerError: (e) => expect.unreachable(String(e)) });
+  const { members } = await channel.unary(Cluster.memberList, {});
+  expect(members).toEqual([{ ID: 0n, name: 'edge', peerURLs: [], clientURLs: ['127.0.0.1:23790'], isLearner: false }]);
+});

@@ -1,0 +1,228 @@
+/** Members that a test speaks for, and clients of the proxy that it is: each message by hand, in the order that matters. */
+import type { MethodDef } from '../../../../src/api/gen/methods.ts';
+import type { Init } from '../../../../src/api/proto-io.ts';
+import { RpcError, type Status } from '../../../../src/api/status.ts';
+import type { Slot } from '../../../../src/client/balancer.ts';
+import type { CallLayer } from '../../../../src/client/layer.ts';
+import type { HandlerTable, PeerInfo, StreamCall, UnaryCall } from '../../../../src/wire/call.ts';
+import type { CallOptions, ClientStream } from '../../../../src/wire/channel.ts';
+
+/** What was begun in this turn has come as far as it can without an answer. */
+export async function turns(): Promise<void> {
+  for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+/** A call that the members were asked. */
+export interface Asked {
+  readonly method: string;
+  readonly request: Record<string, unknown>;
+  readonly options: CallOptions;
+  answer(response?: object): Promise<void>;
+  refuse(status: Status): Promise<void>;
+}
+
+/** A stream that the members were asked for. */
+export class MemberStream implements ClientStream<unknown, unknown> {
+  readonly method: MethodDef;
+  readonly options: CallOptions;
+  readonly sent: Record<string, unknown>[] = [];
+  cancelled = false;
+  /** By the member. */
+  ended = false;
+  halfClosed = false;
+  paused = false;
+  onMessage: ((message: unknown) => void) | undefined;
+  onEnd: ((status: Status) => void) | undefined;
+
+  constructor(method: MethodDef, options: CallOptions) {
+    this.method = method;
+    this.options = options;
+  }
+
+  send(request: Init<unknown>): void {
+    this.sent.push(request as Record<string, unknown>);
+  }
+  halfClose(): void {
+    this.halfClosed = true;
+  }
+  cancel(): void {
+    this.cancelled = true;
+  }
+  pause(): void {
+    this.paused = true;
+  }
+  resume(): void {
+    this.paused = false;
+  }
+
+  /** A message of the member, as it would come over a network. */
+  say(message: object): void {
+    const { response } = this.method;
+    this.onMessage?.(response.decode(response.encode(message as never)));
+  }
+  async end(status: Status): Promise<void> {
+    this.ended = true;
+    this.onEnd?.(status);
+    await turns();
+  }
+}
+
+export class FakeMembers implements CallLayer {
+  endpoints: readonly string[] = ['member'];
+  closed = false;
+  readonly calls: Asked[] = [];
+  readonly streams: MemberStream[] = [];
+  /** How often a stream was told to have failed. */
+  failures = 0;
+  /** Refuses new streams. */
+  away: Status | Error | undefined;
+
+  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+    return new Promise((resolve, reject) => {
+      this.calls.push({
+        method: method.name,
+        request: request as Record<string, unknown>,
+        options,
+        answer: (response = {}) => {
+          resolve(method.response.decode(method.response.encode(response as never)));
+          return turns();
+        },
+        refuse: (status) => {
+          reject(new RpcError(status));
+          return turns();
+        },
+      });
+    });
+  }
+
+  stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }> {
+    if (this.away !== undefined) return Promise.reject(this.away instanceof Error ? this.away : new RpcError(this.away));
+    const stream = new MemberStream(method as MethodDef, options);
+    this.streams.push(stream);
+    return Promise.resolve({
+      stream: stream as unknown as ClientStream<Req, Res>,
+      slot: { endpoint: { text: 'member' } } as unknown as Slot,
+    });
+  }
+
+  streamFailed(): void {
+    this.failures++;
+  }
+  login(): Promise<void> {
+    return Promise.resolve();
+  }
+  forgetToken(): boolean {
+    return false;
+  }
+  close(): void {
+    this.closed = true;
+  }
+}
+
+/** A client's stream at the proxy. */
+export class ClientCall {
+  /** What it was sent, read as a client reads it. */
+  readonly got: Record<string, unknown>[] = [];
+  /** Undefined while it goes on. */
+  status: Status | undefined;
+  paused = false;
+  /** Whether it reads; `bufferedBytes` wait for it when it does not. */
+  reads = true;
+  bufferedBytes = 0;
+  readonly #call: StreamCall<unknown, unknown>;
+
+  constructor(table: HandlerTable, method: MethodDef<never, never> | MethodDef, metadata: Readonly<Record<string, string>> = {}) {
+    const { response } = method as MethodDef;
+    const take = (bytes: Uint8Array): boolean => {
+      if (this.status === undefined) this.got.push(response.decode(bytes) as Record<string, unknown>);
+      if (!this.reads) this.bufferedBytes += bytes.length;
+      return this.reads;
+    };
+    const over = (status: Status): void => void (this.status ??= status);
+    const get = { bufferedBytes: () => this.bufferedBytes };
+    this.#call = {
+      method: method as MethodDef,
+      metadata: new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])),
+      peer: { address: 'client', commonName: undefined, viaGateway: false },
+      deadline: Infinity,
+      cancelled: false,
+      onCancel: undefined,
+      onMessage: undefined,
+      onHalfClose: undefined,
+      onDrain: undefined,
+      send: (message) => take(response.encode(message as never)),
+      sendEncoded: (parts) => take(Buffer.concat(parts)),
+      get bufferedBytes() {
+        return get.bufferedBytes();
+      },
+      fail: over,
+      end: () => over({ code: 0, message: '' }),
+      pause: () => void (this.paused = true),
+      resume: () => void (this.paused = false),
+    };
+    table.streams.get(method.path)?.handler(this.#call);
+  }
+
+  async ask(...messages: readonly object[]): Promise<void> {
+    const { request } = this.#call.method;
+    for (const message of messages) this.#call.onMessage?.(request.decode(request.encode(message as never)));
+    await turns();
+  }
+  async halfClose(): Promise<void> {
+    this.#call.onHalfClose?.();
+    await turns();
+  }
+  async cancel(): Promise<void> {
+    this.status ??= { code: 1, message: 'cancelled' };
+    this.#call.onCancel?.();
+    await turns();
+  }
+  /** Reads what has waited, and goes on reading. */
+  async read(): Promise<void> {
+    this.reads = true;
+    this.bufferedBytes = 0;
+    this.#call.onDrain?.();
+    await turns();
+  }
+  /** What has come since the last look. */
+  take(): Record<string, unknown>[] {
+    return this.got.splice(0);
+  }
+}
+
+export interface Answered {
+  readonly response: Record<string, unknown> | undefined;
+  readonly failure: Status | undefined;
+  cancel(): void;
+}
+
+/** A unary call of a client of the proxy; what comes of it shows in the result. */
+export function callAt<Req, Res>(
+  table: HandlerTable,
+  method: MethodDef<Req, Res>,
+  request: Init<Req>,
+  more: { readonly metadata?: Readonly<Record<string, string>>; readonly deadline?: number; readonly peer?: PeerInfo } = {},
+): Answered {
+  const result: { -readonly [K in keyof Answered]: Answered[K] } = {
+    response: undefined,
+    failure: undefined,
+    cancel: () => call.onCancel?.(),
+  };
+  const requestBytes = method.request.encode(request);
+  const { metadata = {}, deadline = Infinity, peer } = more;
+  const call = {
+    method,
+    peer,
+    metadata: new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])),
+    deadline,
+    requestBytes,
+    request: method.request.decode(requestBytes),
+    onCancel: undefined,
+    replyEncoded: (parts: readonly Uint8Array[]) =>
+      void (result.response = method.response.decode(Buffer.concat(parts)) as Record<string, unknown>),
+    reply: (response: Res) => void (result.response = response as Record<string, unknown>),
+    fail: (status: Status) => void (result.failure = status),
+  } as unknown as UnaryCall<unknown, unknown>;
+  table.unary.get(method.path)?.handler(call);
+  return result;
+}

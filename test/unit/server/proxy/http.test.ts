@@ -1,0 +1,152 @@
+// HTTP on the proxy's ports: what each path answers, and when the proxy calls itself well.
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Code, RpcError } from '../../../../src/api/status.ts';
+import type { Client } from '../../../../src/client/client.ts';
+import { type ProxyPages, proxyRoutes } from '../../../../src/server/proxy/http.ts';
+import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import { keptLog, type Line } from '../bootstrap/harness.ts';
+
+interface Reply {
+  readonly status: number;
+  readonly headers: HttpHeaders;
+  readonly body: string;
+}
+
+let lines: Line[];
+let asked: unknown[];
+let readError: Error | undefined;
+const reader = {
+  get: (key: string, options: unknown) => {
+    asked.push([key, options]);
+    return readError === undefined ? Promise.resolve() : Promise.reject(readError);
+  },
+};
+beforeEach(() => {
+  asked = [];
+  readError = undefined;
+});
+
+function get(path: string, more: Partial<ProxyPages> = {}, request: Partial<HttpRequest> = {}): Promise<Reply> {
+  const kept = keptLog();
+  lines = kept.lines;
+  const routes = proxyRoutes({
+    log: kept.log,
+    upstream: reader as unknown as Client,
+    own: undefined,
+    metrics: () => 'own figures',
+    memberMetrics: (secure) => Promise.resolve(secure ? 'secure figures' : 'figures'),
+    ...more,
+  });
+  return new Promise((resolve) => {
+    let head: [number, HttpHeaders] = [0, {}];
+    const response = {
+      head: (status: number, headers: HttpHeaders) => (head = [status, headers]),
+      end: (body: string) => resolve({ status: head[0], headers: head[1], body }),
+    };
+    void routes({ method: 'GET', path, secure: false, ...request } as HttpRequest, response as unknown as HttpResponse);
+  });
+}
+
+const plain = 'text/plain; charset=utf-8';
+
+describe('metrics', () => {
+  it('are a member’s, by the way the question came, or the proxy’s own', async () => {
+    const type = 'text/plain; version=0.0.4';
+    expect(await get('/metrics?x=1')).toEqual({ status: 200, headers: { 'content-type': type }, body: 'figures' });
+    expect((await get('/metrics', {}, { secure: true })).body).toBe('secure figures');
+    const own = { status: 200, headers: { 'content-type': `${type}; charset=utf-8; escaping=underscores` }, body: 'own figures' };
+    expect(await get('/proxy/metrics')).toEqual(own);
+  });
+
+  it('that no member has are an error', async () => {
+    const away = await get('/metrics', { memberMetrics: () => Promise.reject(new Error('away')) });
+    expect(away).toEqual({
+      status: 500,
+      headers: { 'content-type': plain, 'x-content-type-options': 'nosniff' },
+      body: 'Internal server error\n',
+    });
+  });
+});
+
+it('profiles are served where they are wanted; nothing else is there', async () => {
+  const profiles: ProxyPages['profiles'] = (_request, response) => response.end('profile');
+  expect((await get('/debug/pprof/heap', { profiles })).body).toBe('profile');
+  for (const reply of [await get('/debug/pprof/heap'), await get('/other', { profiles }), await get('/')])
+    expect([reply.status, reply.body]).toEqual([404, '404 page not found\n']);
+});
+
+describe('the members’ health', () => {
+  const well = { status: 200, body: '{"health":"true","reason":""}' };
+
+  it('is a read that they answer within a second, if only to refuse it', async () => {
+    expect(await get('/health')).toMatchObject(well);
+    expect(asked).toEqual([['a', { timeoutMs: 1000 }]]);
+    readError = new RpcError({ code: Code.PermissionDenied, message: 'no' });
+    expect(await get('/health')).toMatchObject(well);
+    expect(lines).toEqual([]);
+  });
+
+  it.each([new RpcError({ code: Code.Unavailable, message: 'away "all"' }), new Error('away "all"')])(
+    'is bad after %j, and says why',
+    async (error) => {
+      readError = error;
+      const reason = 'GET ERROR:away "all"';
+      const reply = await get('/health');
+      expect([reply.status, JSON.parse(reply.body)]).toEqual([503, { health: 'false', reason }]);
+      expect(lines).toMatchObject([{ level: 'warn', fields: { reason } }]);
+    },
+  );
+
+  it('is asked for by GET alone', async () => {
+    for (const path of ['/health', '/proxy/health'])
+      expect(await get(path, {}, { method: 'POST' })).toMatchObject({
+        status: 405,
+        headers: { allow: 'GET' },
+        body: 'Method Not Allowed\n',
+      });
+    expect(asked).toEqual([]);
+  });
+});
+
+describe('the proxy’s own health', () => {
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => void vi.useRealTimers());
+  interface Watching {
+    onCreated?: () => void;
+    onEnd?: (() => void) | undefined;
+    cancelled: number;
+  }
+  const watched = (begin: (watcher: Watching) => void): { readonly own: Client; readonly watcher: Watching } => {
+    const watcher: Watching & { cancel(): void } = { cancelled: 0, cancel: () => void watcher.cancelled++ };
+    const watch = (): Watching => {
+      queueMicrotask(() => queueMicrotask(() => begin(watcher)));
+      return watcher;
+    };
+    return { own: { ...reader, watch } as unknown as Client, watcher };
+  };
+
+  it('needs a client, a read and a watch', async () => {
+    expect(JSON.parse((await get('/proxy/health')).body)).toEqual({ health: 'false', reason: 'no connection to proxy' });
+    for (const event of ['onCreated', 'onEnd'] as const) {
+      const { own, watcher } = watched((w) => w[event]?.());
+      expect((await get('/proxy/health', { own })).status).toBe(200);
+      // The watch is given back, and hears nothing of that.
+      expect([watcher.cancelled, watcher.onEnd, vi.getTimerCount()]).toEqual([1, undefined, 0]);
+    }
+    readError = new Error('away');
+    const { own, watcher } = watched(() => undefined);
+    expect(JSON.parse((await get('/proxy/health', { own })).body)).toEqual({ health: 'false', reason: 'GET ERROR:away' });
+    expect(watcher.cancelled).toBe(0);
+  });
+
+  it('waits three seconds for the watch', async () => {
+    const { own, watcher } = watched(() => undefined);
+    let reply: Reply | undefined;
+    void get('/proxy/health', { own }).then((r) => (reply = r));
+    await vi.advanceTimersByTimeAsync(2999);
+    expect(reply).toBeUndefined();
+    await vi.advanceTimersByTimeAsync(1);
+    expect([reply?.status, watcher.cancelled]).toEqual([503, 1]);
+    expect(reply?.body).toContain('WATCH TIMEOUT');
+  });
+});

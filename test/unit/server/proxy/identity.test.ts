@@ -1,0 +1,25 @@
+// Who may share answers, watches and renewals at the proxy.
+import { expect, it } from 'vitest';
+import { credentialsOf, identityOf } from '../../../../src/server/proxy/identity.ts';
+
+const of = (metadata: Readonly<Record<string, string | Uint8Array>>): ReturnType<typeof identityOf> =>
+  identityOf(new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])));
+
+it('is told by what members read of a call, and by nothing else', () => {
+  const nobody = of({ 'user-agent': 'x', token: '', 'authorization-bin': Uint8Array.of(1) });
+  expect(nobody).toEqual({ key: '', metadata: {}, requireLeader: false });
+  const ann = of({ token: 'ann', hasleader: 'true', other: 'x' });
+  expect(ann).toMatchObject({ metadata: { token: 'ann', hasleader: 'true' }, requireLeader: true });
+  expect(ann.key).toBe(of({ hasleader: 'true', token: 'ann' }).key);
+  expect(of({ hasleader: 'false' }).requireLeader).toBe(false);
+  const keys = [ann, of({ token: 'ann' }), of({ authorization: 'ann' }), of({ token: 'bob' }), nobody].map((i) => i.key);
+  expect(new Set(keys).size).toBe(5);
+});
+
+it('answers are shared by credentials alone: whether one asks for a leader says nothing about what it may read', () => {
+  expect(credentialsOf(of({ hasleader: 'true' }))).toBe(credentialsOf(of({})));
+  expect(credentialsOf(of({ token: 'ann', hasleader: 'true' }))).toBe(credentialsOf(of({ token: 'ann' })));
+  const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(credentialsOf);
+  expect(new Set(all).size).toBe(4);
+  expect(credentialsOf(of({}))).toBe('');
+});

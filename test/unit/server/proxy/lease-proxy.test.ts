@@ -1,0 +1,226 @@
+// Renewals through the proxy: one stream to a member for many clients, each question once, each answer to all who asked.
+import { afterEach, describe, expect, it } from 'vitest';
+import { Lease } from '../../../../src/api/gen/methods.ts';
+import { Code, errors } from '../../../../src/api/status.ts';
+import { Gauge } from '../../../../src/base/metrics.ts';
+import { registerLeaseProxy } from '../../../../src/server/proxy/lease-proxy.ts';
+import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
+import { Upstream } from '../../../../src/server/proxy/upstream.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+import { callAt, ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
+
+const clock = new TestClock();
+let members: FakeMembers;
+let table: HandlerTable;
+let cache: RangeCache;
+function start(): void {
+  members = new FakeMembers();
+  table = new HandlerTable();
+  cache = new RangeCache(new Gauge(), clock);
+  registerLeaseProxy(table, new Upstream(members, clock, false), cache);
+}
+start();
+afterEach(start);
+
+const client = (metadata = {}): ClientCall => new ClientCall(table, Lease.leaseKeepAlive, metadata);
+const idsSent = (stream: MemberStream | undefined): unknown[] => stream?.sent.map((m) => m['ID']) ?? [];
+const answersOf = (call: ClientCall): unknown[] => call.take().map((m) => [m['ID'], m['TTL']]);
+const lost = { code: Code.Unavailable, message: 'gone' };
+
+describe('renewals', () => {
+  it('of one lease under way share one question and its answer; later ones ask anew', async () => {
+    const [a, b] = [client(), client()];
+    await a.ask({ ID: 5n });
+    await b.ask({ ID: 5n }, { ID: 6n });
+    expect(members.streams).toHaveLength(1);
+    const [stream] = members.streams;
+    expect(idsSent(stream)).toEqual([5n, 6n]);
+    stream?.say({ ID: 5n, TTL: 9 });
+    expect([answersOf(a), answersOf(b)]).toEqual([[[5n, 9]], [[5n, 9]]]);
+    // What nobody asked for is nobody's.
+    stream?.say({ ID: 5n, TTL: 8 });
+    await a.ask({ ID: 5n });
+    expect(idsSent(stream)).toEqual([5n, 6n, 5n]);
+    expect([answersOf(a), answersOf(b)]).toEqual([[], []]);
+  });
+
+  it('of different users do not share a stream, and each has its token', async () => {
+    const [a, b] = [client({ token: 'a' }), client({ token: 'b' })];
+    await a.ask({ ID: 5n });
+    await b.ask({ ID: 5n });
+    expect(members.streams.map((s) => s.options.metadata)).toEqual([{ token: 'a' }, { token: 'b' }]);
+  });
+
+  it('end with the client: its stream when all is answered, the members’ with the last client', async () => {
+    const [a, b] = [client(), client()];
+    await a.ask({ ID: 5n });
+    await b.ask({ ID: 5n });
+    const [stream] = members.streams;
+    await a.halfClose();
+    expect(a.status).toBeUndefined();
+    stream?.say({ ID: 5n, TTL: 9 });
+    expect([a.status, answersOf(a)]).toEqual([{ code: Code.OK, message: '' }, [[5n, 9]]]);
+    expect(stream?.cancelled).toBe(false);
+    await b.cancel();
+    expect(stream?.cancelled).toBe(true);
+    // The next one finds nothing left of them.
+    const c = client();
+    await c.ask({ ID: 7n });
+    expect(members.streams).toHaveLength(2);
+    expect(idsSent(members.streams[1])).toEqual([7n]);
+    await c.halfClose();
+    expect(c.status).toBeUndefined();
+    await client().halfClose();
+  });
+
+  it('of a client that left are not waited for, and others keep theirs', async () => {
+    const [a, b] = [client(), client()];
+    await a.ask({ ID: 5n }, { ID: 6n });
+    await b.ask({ ID: 5n });
+    await a.cancel();
+    const [stream] = members.streams;
+    stream?.say({ ID: 5n, TTL: 9 });
+    expect(answersOf(b)).toEqual([[5n, 9]]);
+    expect(a.take()).toEqual([]);
+    // Nobody waits for 6 any more, so that it is a new question.
+    await b.ask({ ID: 6n });
+    expect(idsSent(stream)).toEqual([5n, 6n, 6n]);
+  });
+
+  it('of a client that came while its stream was opened and left again open none', async () => {
+    const a = client();
+    const asked = a.ask({ ID: 5n });
+    void a.cancel();
+    await asked;
+    expect(members.streams.map((s) => [s.cancelled, s.sent])).toEqual([[true, []]]);
+  });
+});
+
+describe('a client that asks for much', () => {
+  it('is held back from 1024 open questions on', async () => {
+    const a = client();
+    const ids = Array.from({ length: 1024 }, (_, i) => ({ ID: BigInt(i + 1) }));
+    await a.ask(...ids.slice(1));
+    expect(a.paused).toBe(false);
+    await a.ask(ids[0] as object);
+    expect(a.paused).toBe(true);
+    members.streams[0]?.say({ ID: 1n, TTL: 9 });
+    expect(a.paused).toBe(false);
+  });
+
+  it('and does not read its answers is held back until it does', async () => {
+    const a = client();
+    await a.ask({ ID: 1n });
+    a.reads = false;
+    members.streams[0]?.say({ ID: 1n, TTL: 9 });
+    expect(a.paused).toBe(true);
+    await a.read();
+    expect(a.paused).toBe(false);
+  });
+});
+
+describe('a member that goes away', () => {
+  it('without a word is replaced after 2 s; the first answer counts', async () => {
+    members.endpoints = ['a', 'b', 'c'];
+    const a = client();
+    await a.ask({ ID: 5n });
+    const before = clock.mono();
+    clock.fire();
+    await turns();
+    expect(clock.mono() - before).toBe(2000);
+    const [first, second] = members.streams;
+    expect([members.streams.length, members.failures, idsSent(second), first?.cancelled]).toEqual([2, 1, [5n], false]);
+    second?.say({ ID: 5n, TTL: 9 });
+    expect([answersOf(a), first?.cancelled, second?.cancelled]).toEqual([[[5n, 9]], true, false]);
+    await a.ask({ ID: 5n });
+    expect(idsSent(second)).toEqual([5n, 5n]);
+    await a.cancel();
+    expect(second?.cancelled).toBe(true);
+  });
+
+  it.each([Code.Unavailable, Code.OK, Code.Internal])('with code %i is replaced after 200 ms, and asked what is open', async (code) => {
+    const a = client();
+    await a.ask({ ID: 5n }, { ID: 6n });
+    members.streams[0]?.say({ ID: 5n, TTL: 9 });
+    const before = clock.mono();
+    await members.streams[0]?.end({ code, message: 'gone' });
+    expect(members.failures).toBe(1);
+    // What comes meanwhile waits with the others.
+    await a.ask({ ID: 7n });
+    expect(members.streams).toHaveLength(1);
+    expect(clock.fire()).toBe(true);
+    expect(clock.mono() - before).toBe(200);
+    await turns();
+    expect(idsSent(members.streams[1])).toEqual([6n, 7n]);
+    members.streams[1]?.say({ ID: 6n, TTL: 9 });
+    expect(answersOf(a)).toEqual([
+      [5n, 9],
+      [6n, 9],
+    ]);
+    expect([a.status, clock.idle]).toEqual([undefined, true]);
+  });
+
+  it('while nothing is open is not replaced before somebody asks', async () => {
+    const a = client();
+    await a.ask({ ID: 5n });
+    members.streams[0]?.say({ ID: 5n, TTL: 9 });
+    await members.streams[0]?.end(lost);
+    expect(clock.idle).toBe(true);
+    await a.ask({ ID: 5n });
+    expect(idsSent(members.streams[1])).toEqual([5n]);
+  });
+
+  it('is looked for again and again, until the last client leaves', async () => {
+    members.away = lost;
+    const a = client();
+    await a.ask({ ID: 5n });
+    for (let i = 0; i < 3; i++) {
+      expect(clock.fire()).toBe(true);
+      await turns();
+    }
+    expect(a.status).toBeUndefined();
+    await a.cancel();
+    expect(clock.idle).toBe(true);
+  });
+
+  it('as its old stream says nothing more to the new one', async () => {
+    const a = client();
+    await a.ask({ ID: 5n });
+    const [first] = members.streams;
+    await first?.end(lost);
+    clock.fire();
+    await turns();
+    await first?.end({ code: Code.PermissionDenied, message: 'late' });
+    expect([a.status, members.failures]).toEqual([undefined, 1]);
+  });
+});
+
+it.each([{ code: Code.Unauthenticated, message: 'who are you' }, errors.noLeader])(
+  'a refusal is for the clients to know: %j',
+  async (status) => {
+    const [a, b] = [client(), client()];
+    await a.ask({ ID: 5n });
+    await b.ask({ ID: 6n });
+    await members.streams[0]?.end(status);
+    expect([a.status, b.status]).toEqual([status, status]);
+    expect(clock.idle).toBe(true);
+    // Both have left: the next client begins anew.
+    const next = client();
+    await next.ask({ ID: 7n });
+    await next.cancel();
+    expect(members.streams.map((s) => s.cancelled)).toEqual([false, true]);
+  },
+);
+
+it('a lease that is revoked takes its keys along: nothing read before is served after', async () => {
+  const id = 'range';
+  const keep = (): void => cache.add(cache.begin(Buffer.from('k'), new Uint8Array(0)), id, 0, Buffer.from('v'));
+  keep();
+  const answer = callAt(table, Lease.leaseRevoke, { ID: 5n });
+  expect(cache.get(id)).toBeUndefined();
+  keep();
+  await turns();
+  await members.calls[0]?.answer();
+  expect([answer.failure, answer.response, cache.get(id)]).toMatchObject([undefined, {}, undefined]);
+});

@@ -1,0 +1,304 @@
+// Watches on the members that many watchers share: who joins which, and when two become one.
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { Event } from '../../../../src/api/gen/mvccpb.ts';
+import { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { processFigures } from '../../../../src/host/process-figures.ts';
+import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
+import {
+  broadcastOf,
+  EncodedBatch,
+  encodeHeader,
+  type Receiver,
+  type WatchGroup,
+  WatchHub,
+} from '../../../../src/server/proxy/watch-group.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeMembers, type MemberStream, turns } from './fake-members.ts';
+
+const none = new Uint8Array(0);
+const key = Buffer.from('k');
+let clock: TestClock;
+let members: FakeMembers;
+let hub: WatchHub;
+let group: WatchGroup;
+let idle: number;
+beforeEach(() => {
+  clock = new TestClock();
+  members = new FakeMembers();
+  idle = 0;
+  hub = new WatchHub({
+    identity: { key: '', metadata: {}, requireLeader: false },
+    layer: members,
+    clock,
+    metrics: new ProxyMetrics({ ...processFigures, startSeconds: () => 0 }),
+    onEvents: () => undefined,
+    onIdle: () => void idle++,
+  });
+  hub.enter();
+  group = hub.group(key, none, false);
+});
+
+class Watching implements Receiver {
+  nextRevision: number;
+  readonly told: string[] = [];
+
+  constructor(nextRevision: number) {
+    this.nextRevision = nextRevision;
+  }
+  events(_header: Uint8Array, batch: EncodedBatch): void {
+    this.told.push(`${batch.firstRevision}-${batch.lastRevision}`);
+    this.nextRevision = batch.lastRevision + 1;
+  }
+  progress(_header: Uint8Array, revision: number): void {
+    this.told.push(`at ${revision}`);
+  }
+  canceled(_header: Uint8Array, compactRevision: number, reason: string): void {
+    this.told.push(`canceled ${compactRevision} ${reason}`);
+  }
+  failed(): void {
+    this.told.push('failed');
+  }
+}
+
+const stream = (): MemberStream => members.streams[0] as MemberStream;
+const sent = (): string[] =>
+  stream()
+    .sent.splice(0)
+    .map((m) => Object.keys(m).join());
+/** The member confirms a watch, and says how far it has come. */
+const confirm = (watchId: number): void => stream().say({ created: true, watchId, header: { revision: 10 } });
+const mark = (watchId: number, revision: number): void => stream().say({ watchId, header: { revision } });
+const events = (watchId: number, ...revisions: readonly number[]): void =>
+  stream().say({ watchId, header: { revision: revisions.at(-1) }, events: revisions.map((modRevision) => ({ kv: { key, modRevision } })) });
+
+/** Adds a watcher of a store at 10. */
+function join(nextRevision: number, fromNow = false, at = 10): Watching {
+  const receiver = new Watching(nextRevision);
+  group.add(receiver, fromNow, at);
+  return receiver;
+}
+/** Numbers of the watches in which watchers are. */
+const places = (...receivers: readonly Receiver[]): number[] => {
+  const found = receivers.map((r) => broadcastOf(r));
+  return found.map((b) => found.indexOf(b));
+};
+
+describe('a watcher', () => {
+  it('of the present joins a watch that stands there, and begins where that is', () => {
+    const [first, second] = [join(11, true), join(11, true)];
+    expect(places(first, second)).toEqual([0, 0]);
+  });
+
+  it('of the present begins no earlier than what it knows, and not behind what was delivered', async () => {
+    const first = join(11, true);
+    await turns();
+    confirm(0);
+    events(0, 11, 14);
+    const late = join(12, true);
+    const ahead = join(20, true);
+    expect([places(first, late, ahead), late.nextRevision, ahead.nextRevision]).toEqual([[0, 0, 0], 15, 20]);
+  });
+
+  it('of the present keeps away from a watch that is far behind, and from one of the future', () => {
+    const future = join(12);
+    const past = join(3);
+    const now = join(11, true);
+    expect(places(future, past, now)).toEqual([0, 1, 2]);
+  });
+
+  it('of the past that has come as far is joined, also before it is known to be there', async () => {
+    const past = join(10);
+    await turns();
+    confirm(0);
+    events(0, 10);
+    const now = join(11, true);
+    expect(places(past, now)).toEqual([0, 0]);
+  });
+
+  it('of a revision joins the nearest watch at or before it', async () => {
+    const [a, b] = [join(3), join(3)];
+    const between = join(6);
+    expect(places(a, b, between)).toEqual([0, 0, 0]);
+    const older = join(2);
+    const exact = join(2);
+    const later = join(4);
+    expect(places(a, older, exact, later)).toEqual([0, 1, 1, 0]);
+  });
+
+  it('of the very next revision is of the present, one further on of the future until that has come', async () => {
+    const next = join(11);
+    expect(places(next, join(11, true))).toEqual([0, 0]);
+    group = hub.group(Buffer.from('other'), none, false);
+    const future = join(12);
+    expect(places(future, join(11, true))).toEqual([0, 1]);
+    await turns();
+    confirm(0);
+    confirm(1);
+    // It was reached by an event, or by a mark.
+    events(1, 12);
+    expect(places(future, join(13, true))).toEqual([0, 0]);
+  });
+});
+
+describe('two watches of one range', () => {
+  it('become one as soon as they stand at the same place: the older stays', async () => {
+    const [old, now] = [join(8), join(11, true)];
+    await turns();
+    confirm(0);
+    confirm(1);
+    sent();
+    events(0, 8, 9);
+    expect(places(old, now)).toEqual([0, 1]);
+    mark(0, 10);
+    expect([places(old, now), sent()]).toEqual([[0, 0], ['cancelRequest']]);
+    events(0, 11);
+    expect([old.told, now.told]).toEqual([['8-9', 'at 10', '11-11'], ['11-11']]);
+    // Nothing is left to be looked after.
+    expect(clock.idle).toBe(true);
+  });
+
+  it('also when it is the younger that moves', async () => {
+    const [now, old] = [join(11, true), join(8)];
+    await turns();
+    confirm(0);
+    confirm(1);
+    events(1, 8);
+    mark(1, 10);
+    expect(places(now, old)).toEqual([0, 0]);
+    expect(stream().sent.at(-1)).toEqual({ cancelRequest: { watchId: 1 } });
+  });
+
+  it('are asked for their progress after 250 ms, then after twice as long each time, up to 8 s', async () => {
+    const [old, now] = [join(3), join(11, true)];
+    await turns();
+    sent();
+    const pauses: number[] = [];
+    for (let i = 0; i < 7; i++) {
+      const before = clock.mono();
+      clock.fire();
+      pauses.push(clock.mono() - before);
+    }
+    expect(pauses).toEqual([250, 500, 1000, 2000, 4000, 8000, 8000]);
+    expect(sent()).toEqual(Array.from({ length: 7 }, () => 'progressRequest'));
+    // With one left there is nothing to ask for, and the next two begin anew.
+    broadcastOf(old)?.remove(old);
+    expect(clock.idle).toBe(true);
+    const again = join(3);
+    const before = clock.mono();
+    clock.fire();
+    expect([clock.mono() - before, places(now, again)]).toEqual([250, [0, 1]]);
+  });
+
+  it('and a third go on being asked when one leaves', async () => {
+    const all = [join(3), join(2), join(11, true)] as const;
+    await turns();
+    broadcastOf(all[1])?.remove(all[1]);
+    sent();
+    clock.fire();
+    expect(sent()).toEqual(['progressRequest']);
+  });
+});
+
+describe('an answer for all watches', () => {
+  it('is told once, when each watch has had it', async () => {
+    const marks: number[] = [];
+    hub.onMark = (revision) => marks.push(revision);
+    const [a, b] = [join(3), join(11, true)];
+    await turns();
+    confirm(0);
+    confirm(1);
+    mark(-1, 12);
+    expect([marks, places(a, b)]).toEqual([[], [0, 0]]);
+    await turns();
+    expect(marks).toEqual([12]);
+    mark(-1, 13);
+    await turns();
+    expect([marks, a.told, b.told]).toEqual([[12, 13], [], []]);
+  });
+
+  it('of before does not set a watch back', async () => {
+    const a = join(11, true);
+    await turns();
+    confirm(0);
+    events(0, 15);
+    mark(0, 12);
+    expect(broadcastOf(a)?.nextRevision).toBe(16);
+    mark(0, 20);
+    expect(broadcastOf(a)?.nextRevision).toBe(21);
+  });
+});
+
+describe('the end', () => {
+  it('of its last watcher ends a watch, and of its last user the stream', async () => {
+    const [a, b] = [join(11, true), join(11, true)];
+    await turns();
+    confirm(0);
+    sent();
+    const broadcast = broadcastOf(a);
+    broadcast?.remove(a);
+    broadcast?.remove(a);
+    expect([broadcastOf(a), sent()]).toEqual([undefined, []]);
+    broadcast?.remove(b);
+    expect(stream().cancelled).toBe(true);
+    // The range is forgotten, and made anew.
+    expect(hub.group(key, none, false)).not.toBe(group);
+    hub.enter();
+    hub.leave();
+    expect(idle).toBe(0);
+    hub.leave();
+    expect(idle).toBe(1);
+  });
+
+  it('of a watcher while it is told leaves the others theirs', async () => {
+    const [a, b, c] = [join(11, true), join(11, true), join(11, true)];
+    await turns();
+    confirm(0);
+    a.events = () => {
+      broadcastOf(a)?.remove(a);
+      broadcastOf(b)?.remove(b);
+    };
+    events(0, 11);
+    events(0, 12);
+    expect(c.told).toEqual(['11-11', '12-12']);
+  });
+
+  it('by the member is told to all, and to nobody who has left', async () => {
+    const [a, b] = [join(11, true), join(11, true)];
+    await turns();
+    confirm(0);
+    broadcastOf(b)?.remove(b);
+    stream().say({ watchId: 0, canceled: true, compactRevision: 50, cancelReason: 'r' });
+    expect([a.told, b.told, broadcastOf(a)]).toEqual([['canceled 50 r'], [], undefined]);
+    expect(hub.group(key, none, false)).not.toBe(group);
+  });
+});
+
+it('ranges and previous values are kept apart', () => {
+  const end = Buffer.from('z');
+  const groups = [group, hub.group(key, end, false), hub.group(key, none, true), hub.group(Buffer.from('kz'), none, false)];
+  expect(new Set(groups).size).toBe(4);
+  expect(hub.group(Buffer.from('k'), Buffer.from('z'), false)).toBe(groups[1]);
+});
+
+describe('what is encoded', () => {
+  const event = (modRevision: number): Event => ({ type: 0, kv: { key, modRevision } }) as unknown as Event;
+
+  it('once for all reads as the answer of a member', () => {
+    for (const revisions of [[4], [4, 5]]) {
+      const batch = new EncodedBatch(revisions.map(event));
+      expect([batch.firstRevision, batch.lastRevision]).toEqual([4, revisions.at(-1)]);
+      const read = WatchResponse.decode(Buffer.concat([encodeHeader({ clusterId: 2n ** 64n - 1n, revision: 7 }), batch.whole]));
+      expect(read).toMatchObject({
+        header: { clusterId: 2n ** 64n - 1n, revision: 7 },
+        events: revisions.map((modRevision) => ({ kv: { modRevision } })),
+      });
+      expect(batch.whole).toBe(batch.whole);
+    }
+  });
+
+  it('is a header with another revision, or none at all', () => {
+    expect(WatchResponse.decode(encodeHeader({ memberId: 3n, revision: 7 }, 9)).header).toMatchObject({ memberId: 3n, revision: 9 });
+    expect(WatchResponse.decode(encodeHeader(undefined, 9)).header).toMatchObject({ revision: 9 });
+    expect(encodeHeader(undefined)).toHaveLength(0);
+  });
+});

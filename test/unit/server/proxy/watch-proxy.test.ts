@@ -1,0 +1,478 @@
+// Watches through the proxy, message by message: what each client is told, and what the members are asked for it.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Event } from '../../../../src/api/gen/mvccpb.ts';
+import { Watch } from '../../../../src/api/gen/methods.ts';
+import { Code, errors, statusText } from '../../../../src/api/status.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { processFigures } from '../../../../src/host/process-figures.ts';
+import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
+import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
+import { Upstream } from '../../../../src/server/proxy/upstream.ts';
+import { EncodedBatch } from '../../../../src/server/proxy/watch-group.ts';
+import { WatchProxy } from '../../../../src/server/proxy/watch-proxy.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+import { ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
+
+let clock: TestClock;
+let members: FakeMembers;
+let table: HandlerTable;
+let cache: RangeCache;
+let metrics: ProxyMetrics;
+const clients: ClientCall[] = [];
+beforeEach(() => {
+  clock = new TestClock();
+  members = new FakeMembers();
+  table = new HandlerTable();
+  metrics = new ProxyMetrics({ ...processFigures, startSeconds: () => 0 });
+  cache = new RangeCache(metrics.cacheKeys, clock);
+  new WatchProxy({ upstream: new Upstream(members, clock, false), metrics, cache, log: silentLog }).register(table);
+});
+afterEach(async () => {
+  for (const c of clients.splice(0)) await c.cancel();
+  // Nothing stays of clients that have left.
+  for (let i = 0; i < 3 && clock.fire(); i++) await turns();
+  expect([clock.idle, members.streams.every((s) => s.cancelled || s.ended), metrics.watchersCoalescing.value]).toEqual([true, true, 0]);
+});
+
+const key = Buffer.from('k');
+const header = (revision: number): object => ({ header: { clusterId: 1n, memberId: 2n, revision, raftTerm: 3 } });
+function client(metadata = {}): ClientCall {
+  const call = new ClientCall(table, Watch.watch, metadata);
+  clients.push(call);
+  return call;
+}
+/** A client's watch, with what a member at `revision` says to it. @returns what the client was told */
+async function create(call: ClientCall, request: object = {}, revision = 10): Promise<unknown> {
+  await call.ask({ createRequest: { key, ...request } });
+  await members.calls.pop()?.answer(header(revision));
+  return call.take()[0];
+}
+const stream = (): MemberStream => members.streams.at(-1) as MemberStream;
+/** Requests that a member got since the last look, shortly. */
+const asked = (): unknown[] =>
+  stream()
+    .sent.splice(0)
+    .map((m) => {
+      const c = m['createRequest'] as { startRevision: number } | undefined;
+      if (c !== undefined) return `from ${c.startRevision}`;
+      return m['cancelRequest'] === undefined ? 'progress' : `cancel ${(m['cancelRequest'] as { watchId: number }).watchId}`;
+    });
+const confirm = (watchId: number, revision = 10): void => stream().say({ created: true, watchId, ...header(revision) });
+const put = (modRevision: number, value = ''): object => ({ type: 0, kv: { key, value: Buffer.from(value), modRevision } });
+const del = (modRevision: number): object => ({ type: 1, kv: { key, modRevision } });
+const events = (watchId: number, ...list: readonly object[]): void => {
+  const last = list.at(-1) as { kv: { modRevision: number } };
+  stream().say({ watchId, events: list, ...header(last.kv.modRevision) });
+};
+const mark = (watchId: number, revision: number): void => stream().say({ watchId, ...header(revision) });
+/** Messages of events as `id: type@revision`. */
+const seen = (call: ClientCall): string[] =>
+  call.take().map((m) => {
+    const list = m['events'] as { type: number; kv: { modRevision: number } }[];
+    const tail = m['fragment'] === true ? ' …' : '';
+    return `${String(m['watchId'])}: ${list.map((e) => `${e.type === 1 ? 'del' : 'put'}@${e.kv.modRevision}`).join(' ')}${tail}`;
+  });
+
+describe('a new watch', () => {
+  it('from now on begins behind the revision that the client is told', async () => {
+    const a = client({ token: 'ann' });
+    await a.ask({ createRequest: { key } });
+    expect(members.calls[0]).toMatchObject({
+      method: 'Range',
+      request: { key, serializable: true, countOnly: true, limit: 1 },
+      options: { metadata: { token: 'ann' } },
+    });
+    expect(a.take()).toEqual([]);
+    await members.calls.pop()?.answer(header(10));
+    expect(a.take()).toMatchObject([{ created: true, canceled: false, watchId: 0, ...header(10) }]);
+    // One more is asked for than is wanted, so that progress can be told.
+    expect([asked(), stream().options.metadata]).toEqual([['from 10'], { token: 'ann' }]);
+    confirm(0);
+    events(0, put(10));
+    events(0, put(11));
+    expect(seen(a)).toEqual(['0: put@11']);
+  });
+
+  it('at a member that does not tell its revision begins with the first', async () => {
+    const a = client();
+    await a.ask({ createRequest: { key } });
+    await members.calls.pop()?.answer({});
+    expect([a.take(), asked()]).toMatchObject([[{ created: true, header: { revision: 0 } }], ['from 1']]);
+  });
+
+  it('from a revision is told the store’s', async () => {
+    expect(await create(client(), { startRevision: 4 })).toMatchObject({ created: true, ...header(10) });
+    expect(asked()).toEqual(['from 3']);
+  });
+
+  it('of all keys is asked for as the members want it', async () => {
+    await client().ask({ createRequest: { key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) } });
+    expect(members.calls[0]?.request).toMatchObject({ key: Buffer.of(0), rangeEnd: Buffer.of(0) });
+    await members.calls.pop()?.answer(header(10));
+    expect(stream().sent[0]).toMatchObject({ createRequest: { key: Buffer.of(0), rangeEnd: Buffer.of(0), prevKv: false } });
+  });
+
+  it('has the id that the client chose, or the next free one', async () => {
+    const a = client();
+    const ids = [];
+    for (const watchId of [0, 1, 0, 0, -5]) ids.push(((await create(a, { watchId })) as { watchId: number }).watchId);
+    expect(ids).toEqual([0, 1, 2, 3, -5]);
+    const twice = { created: true, canceled: true, watchId: -1, cancelReason: 'mvcc: duplicate watch ID provided on the WatchStream' };
+    expect(await create(a, { watchId: -5 })).toMatchObject({ ...twice, ...header(10) });
+    await a.ask({ cancelRequest: { watchId: -5 } }, { cancelRequest: { watchId: 99 } });
+    expect(a.take()).toMatchObject([{ canceled: true, created: false, watchId: -5, ...header(10) }]);
+    expect(await create(a, { watchId: -5 })).toMatchObject({ created: true, canceled: false, watchId: -5 });
+  });
+
+  it.each([
+    [{ startRevision: -1 }, errors.compacted.message],
+    [{ rangeEnd: Buffer.from('k') }, 'mvcc: watcher range is empty'],
+    [{ rangeEnd: Buffer.from('a') }, 'mvcc: watcher range is empty'],
+  ])('%j is refused without the members', async (request, cancelReason) => {
+    const a = client();
+    await a.ask({ createRequest: { key, ...request } });
+    expect(a.take()).toMatchObject([{ created: true, canceled: true, watchId: -1, cancelReason }]);
+    expect([members.calls, a.status]).toEqual([[], undefined]);
+  });
+
+  it.each([{ rangeEnd: Buffer.from('l') }, { rangeEnd: Uint8Array.of(0) }, {}])('%j is no empty range', async (request) => {
+    expect(await create(client(), request)).toMatchObject({ created: true, canceled: false });
+  });
+
+  it('that the members do not allow is refused; without a leader the whole stream is', async () => {
+    const a = client({ hasleader: 'true' });
+    await a.ask({ createRequest: { key } });
+    await members.calls.pop()?.refuse(errors.permissionDenied);
+    expect(a.take()).toMatchObject([{ created: true, canceled: true, cancelReason: errors.permissionDenied.message }]);
+    await a.ask({ createRequest: { key } });
+    await members.calls.pop()?.refuse(errors.noLeader);
+    expect([a.status, a.take()]).toEqual([errors.noLeader, []]);
+  });
+
+  it('waits for members that are away, unless the proxy is closing', async () => {
+    const a = client();
+    const away = { code: Code.Unavailable, message: 'away' };
+    await a.ask({ createRequest: { key } });
+    await members.calls.pop()?.refuse(away);
+    while (members.calls.length === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+    expect(a.take()).toEqual([]);
+    members.closed = true;
+    await members.calls.pop()?.refuse(away);
+    expect(a.take()).toMatchObject([{ canceled: true, cancelReason: 'away' }]);
+  });
+
+  it('joins the question of others that has not left yet, and no other', async () => {
+    const [a, b, c] = [client(), client(), client()];
+    for (const call of [a, b, c]) await call.ask({ createRequest: { key } });
+    // What the first asked may have been answered before the others came: they share the next one.
+    expect(members.calls).toHaveLength(1);
+    await members.calls.pop()?.answer(header(10));
+    expect([a, b, c].map((call) => call.take().length)).toEqual([1, 0, 0]);
+    expect(members.calls).toHaveLength(1);
+    await members.calls.pop()?.answer(header(12));
+    expect([b, c].map((call) => call.take().length)).toEqual([1, 1]);
+    expect(members.calls).toEqual([]);
+    await client().ask({ createRequest: { key } });
+    await client().ask({ createRequest: { key: Buffer.from('other') } });
+    await client({ token: 'ann' }).ask({ createRequest: { key } });
+    expect(members.calls).toHaveLength(3);
+    for (const call of members.calls.splice(0)) await call.answer(header(12));
+  });
+
+  it('and what comes behind it are answered in their order', async () => {
+    const a = client();
+    await a.ask({ createRequest: { key, watchId: 7 } }, { cancelRequest: { watchId: 7 } }, { createRequest: { key, startRevision: -1 } });
+    expect(a.take()).toEqual([]);
+    await members.calls.pop()?.answer(header(10));
+    expect(a.take().map((m) => [m['watchId'], m['created'], m['canceled']])).toEqual([
+      [7, true, false],
+      [7, false, true],
+      [-1, true, true],
+    ]);
+  });
+
+  it('holds its client back while 1024 requests wait', async () => {
+    const a = client();
+    const many = Array.from({ length: 1023 }, () => ({ cancelRequest: { watchId: 1 } }));
+    await a.ask({ createRequest: { key } }, ...many.slice(1));
+    expect(a.paused).toBe(false);
+    await a.ask(...many.slice(0, 1));
+    expect(a.paused).toBe(true);
+    await members.calls.pop()?.answer(header(10));
+    expect(a.paused).toBe(false);
+  });
+});
+
+describe('events', () => {
+  it('go to all who want them, once each, whole revisions from where they begin', async () => {
+    const [a, b] = [client(), client()];
+    await create(a, { startRevision: 5 });
+    await create(a, { startRevision: 7, watchId: 3 });
+    await create(b, { startRevision: 9 });
+    expect(asked()).toEqual(['from 4']);
+    confirm(0);
+    events(0, put(5), put(6), put(7), del(8));
+    expect([seen(a), seen(b)]).toEqual([['0: put@5 put@6 put@7 del@8', '3: put@7 del@8'], []]);
+    events(0, put(9));
+    expect([seen(a), seen(b)]).toEqual([['0: put@9', '3: put@9'], ['0: put@9']]);
+    expect(metrics.watchersCoalescing.value).toBe(2);
+  });
+
+  it('of a kind that is not wanted are left out', async () => {
+    const a = client();
+    // 0: no put, 1: no delete.
+    await create(a, { filters: [0], watchId: 1 });
+    await create(a, { filters: [1], watchId: 2 });
+    await create(a, { filters: [0, 1], watchId: 3 });
+    confirm(0);
+    events(0, put(11), del(12));
+    events(0, put(13));
+    expect(seen(a)).toEqual(['1: del@12', '2: put@11', '2: put@13']);
+  });
+
+  it('come in pieces below 2 MiB to who asks for that', async () => {
+    const a = client();
+    await create(a, { fragment: true, watchId: 1 });
+    await create(a, { watchId: 2 });
+    confirm(0);
+    const mib = 1024 * 1024;
+    const around = new EncodedBatch([put(11, 'x'.repeat(mib)) as Event]).whole.length - mib;
+    const sized = (bytes: number): object => put(11, 'x'.repeat(bytes - around));
+    events(0, sized(mib), sized(mib), sized(mib - 1), put(11));
+    expect(seen(a)).toEqual(['1: put@11 …', '1: put@11 put@11 …', '1: put@11', '2: put@11 put@11 put@11 put@11']);
+  });
+
+  it('make the proxy forget what it kept of their keys', async () => {
+    cache.add(cache.begin(key, new Uint8Array(0)), 'kept', 0, key);
+    await create(client());
+    confirm(0);
+    expect(cache.get('kept')).toBeDefined();
+    events(0, put(11));
+    expect(cache.get('kept')).toBeUndefined();
+  });
+
+  it('of users that are not the same come by streams of their own', async () => {
+    await create(client());
+    await create(client({ token: 'ann' }));
+    await create(client({ token: 'ann' }));
+    expect(members.streams.map((s) => [s.options.metadata, s.sent.length])).toEqual([
+      [{}, 1],
+      [{ token: 'ann' }, 1],
+    ]);
+  });
+});
+
+describe('marks of progress', () => {
+  it('of a watch go to those who asked for them, and have begun', async () => {
+    const a = client();
+    await create(a, { watchId: 1 });
+    await create(a, { watchId: 2, progressNotify: true });
+    await create(a, { watchId: 3, progressNotify: true, startRevision: 13 });
+    confirm(0);
+    for (const revision of [10, 11, 12]) mark(0, revision);
+    expect(a.take().map((m) => [m['watchId'], (m['header'] as { revision: number }).revision])).toEqual([
+      [2, 10],
+      [2, 11],
+      [2, 12],
+      [3, 12],
+    ]);
+  });
+
+  it('that a client asks for come when all its watches are there; it is asked for again each second until then', async () => {
+    const a = client();
+    await a.ask({ progressRequest: {} });
+    expect(members.streams).toEqual([]);
+    await create(a);
+    await create(a, { key: Buffer.from('other') });
+    expect(asked()).toEqual(['from 10', 'from 10']);
+    confirm(0);
+    confirm(1);
+    const began = clock.mono();
+    await a.ask({ progressRequest: {} }, { progressRequest: {} });
+    expect(asked()).toEqual(['progress', 'progress']);
+    expect(clock.fire()).toBe(true);
+    expect([clock.mono() - began, asked()]).toEqual([1000, ['progress']]);
+    // An answer to one watch speaks for that one alone.
+    mark(0, 12);
+    await turns();
+    expect(a.take()).toEqual([]);
+    mark(-1, 12);
+    await turns();
+    expect(a.take()).toMatchObject([{ watchId: -1, created: false, canceled: false, ...header(12) }]);
+    mark(-1, 13);
+    await turns();
+    expect(a.take()).toEqual([]);
+    clock.fire();
+    expect([asked(), clock.idle]).toEqual([[], true]);
+  });
+
+  it('wait for watches that are still behind, and for nobody who has left', async () => {
+    const [a, b] = [client(), client()];
+    await create(a);
+    await create(a, { key: Buffer.from('other') });
+    confirm(0);
+    await a.ask({ progressRequest: {} });
+    await create(b);
+    await b.ask({ progressRequest: {} });
+    await b.cancel();
+    // The second watch is not there yet, so that this is no answer for it.
+    mark(-1, 12);
+    await turns();
+    expect(a.take()).toEqual([]);
+    confirm(1);
+    mark(-1, 12);
+    await turns();
+    expect(a.take()).toMatchObject([{ watchId: -1, ...header(12) }]);
+  });
+
+  it('are kept for a client that does not read, until it has what lies before them', async () => {
+    const a = client();
+    await create(a);
+    confirm(0);
+    await a.ask({ progressRequest: {} });
+    a.reads = false;
+    events(0, put(11, 'x'.repeat(5 * 1024 * 1024)));
+    await create(client());
+    confirm(1);
+    mark(-1, 12);
+    await turns();
+    expect(seen(a)).toEqual(['0: put@11']);
+    await a.read();
+    confirm(2);
+    mark(-1, 12);
+    await turns();
+    expect(a.take()).toMatchObject([{ watchId: -1, ...header(12) }]);
+  });
+});
+
+describe('a client that does not read', () => {
+  const half = 'x'.repeat(2 * 1024 * 1024 - 100);
+
+  it('leaves the shared watch when more than 4 MiB wait for it, and comes back where it stopped', async () => {
+    const [a, b] = [client(), client()];
+    await create(a);
+    await create(b);
+    asked();
+    confirm(0);
+    a.reads = false;
+    events(0, put(11, half));
+    events(0, put(12, half));
+    expect([a.paused, metrics.watchersCoalescing.value]).toEqual([false, 1]);
+    events(0, put(13, 'y'.repeat(500)));
+    expect([a.paused, metrics.watchersCoalescing.value]).toEqual([true, 0]);
+    events(0, put(14));
+    expect([seen(a), seen(b)]).toEqual([
+      ['0: put@11', '0: put@12', '0: put@13'],
+      ['0: put@11', '0: put@12', '0: put@13', '0: put@14'],
+    ]);
+    await a.read();
+    // A watch of its own brings what it missed, and the two are one again when they stand at the same place.
+    expect([a.paused, asked()]).toEqual([false, ['from 13']]);
+    confirm(1);
+    events(1, put(14));
+    expect([seen(a), asked(), metrics.watchersCoalescing.value]).toEqual([['0: put@14'], ['cancel 1'], 1]);
+    events(0, put(15));
+    expect([seen(a), seen(b)]).toEqual([['0: put@15'], ['0: put@15']]);
+  });
+
+  it('is not given new watches before it reads', async () => {
+    const a = client();
+    await create(a);
+    confirm(0);
+    a.reads = false;
+    events(0, put(11, half), put(12, half), put(13, half));
+    asked();
+    expect(await create(a, { watchId: 5, startRevision: 3 })).toMatchObject({ events: expect.anything() });
+    await a.ask({ progressRequest: {} });
+    expect(asked().filter((what) => what !== 'progress')).toEqual([]);
+    await a.read();
+    expect(
+      stream()
+        .sent.filter((m) => m['createRequest'] !== undefined)
+        .map((m) => (m['createRequest'] as { startRevision: number }).startRevision),
+    ).toEqual([13, 2]);
+  });
+});
+
+describe('an end', () => {
+  it('of one watch leaves the others, and the last one takes the members’ along', async () => {
+    const [a, b] = [client(), client()];
+    await create(a);
+    await create(b);
+    await create(a, { watchId: 1, key: Buffer.from('other') });
+    confirm(0);
+    confirm(1);
+    asked();
+    await a.ask({ cancelRequest: { watchId: 0 } });
+    expect(asked()).toEqual([]);
+    await b.cancel();
+    expect(asked()).toEqual(['cancel 0']);
+    events(0, put(11));
+    events(1, put(12));
+    expect([seen(a), seen(b)]).toEqual([['0: ', '1: put@12'], []]);
+    await a.cancel();
+    expect(stream().cancelled).toBe(true);
+    // The next client finds nothing left of them.
+    await create(client());
+    expect([members.streams.length, asked()]).toEqual([2, ['from 10']]);
+  });
+
+  it('by a compaction is told to each, and its id is free again', async () => {
+    const [a, b] = [client(), client()];
+    for (const call of [a, b]) await create(call, { startRevision: 3 });
+    confirm(0);
+    stream().say({ watchId: 0, canceled: true, compactRevision: 8, ...header(10) });
+    for (const call of [a, b])
+      expect(call.take()).toMatchObject([{ watchId: 0, canceled: true, compactRevision: 8, cancelReason: '', ...header(10) }]);
+    expect(await create(a, { watchId: 0 })).toMatchObject({ created: true, canceled: false });
+  });
+
+  it('for another reason is told with it', async () => {
+    const a = client();
+    await create(a);
+    confirm(0);
+    stream().say({ watchId: 0, canceled: true, cancelReason: 'why', ...header(10) });
+    expect(a.take()).toMatchObject([{ canceled: true, compactRevision: 0, cancelReason: 'why' }]);
+  });
+
+  it.each(['authOldRevision', 'invalidAuthToken'] as const)(
+    'for a token that has ended (%s) lets clients log in again and go on',
+    async (name) => {
+      const retried = { code: Code.Unavailable, message: errors.invalidAuthToken.message };
+      const [a, b] = [client({ token: 'ann' }), client({ token: 'ann' })];
+      for (const call of [a, b]) await create(call);
+      stream().say({ created: true, canceled: true, watchId: -1, cancelReason: statusText(errors[name]), ...header(10) });
+      expect([a.status, b.status]).toEqual([retried, retried]);
+      const c = client({ token: 'bob' });
+      await create(c);
+      await stream().end(errors[name]);
+      expect(c.status).toEqual(retried);
+    },
+  );
+
+  it('by a member that refuses the stream is the clients’ too', async () => {
+    const [a, b] = [client(), client()];
+    for (const call of [a, b]) await create(call);
+    confirm(0);
+    const status = { code: Code.PermissionDenied, message: 'no' };
+    await stream().end(status);
+    expect([a.status, b.status]).toEqual([status, status]);
+  });
+
+  it('for a reason that is none of the members’ is told as it is', async () => {
+    members.away = new Error('no way there');
+    const a = client();
+    await a.ask({ createRequest: { key } });
+    await members.calls.pop()?.answer(header(10));
+    expect(a.take()[1]).toMatchObject({ canceled: true, compactRevision: 0, cancelReason: 'no way there' });
+  });
+
+  it('while its admission is under way is the end', async () => {
+    const a = client();
+    await a.ask({ createRequest: { key } });
+    await a.cancel();
+    await members.calls.pop()?.answer(header(10));
+    expect([a.take(), members.streams]).toEqual([[], []]);
+  });
+});

@@ -1,0 +1,73 @@
+// What a store has beyond an earlier snapshot: which of its rows are left, and a file with the later ones.
+import { expect, it } from 'vitest';
+import { Backup, type ChangesRequest, type ChangesResponse } from '../../../../src/api/gen/tsetcdpb.ts';
+import { KV } from '../../../../src/api/gen/methods.ts';
+import { Code, errors } from '../../../../src/api/status.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { type Opened, Services, until } from './lone-member.ts';
+
+async function changesSince(services: Services, revision: number): Promise<Opened<ChangesRequest, ChangesResponse>> {
+  const s = services.stream(Backup.changes);
+  s.stream.send({ revision });
+  s.stream.halfClose();
+  await until(() => s.end !== undefined);
+  return s;
+}
+
+/** Pairs of small numbers, as `kept` has them. */
+function keptIn(s: Opened<ChangesRequest, ChangesResponse>): string[] {
+  const bytes = s.got.flatMap((m) => [...m.kept]);
+  return bytes.flatMap((main, i) => (i % 2 === 0 ? [`${main}.${bytes[i + 1]}`] : []));
+}
+
+it('names the rows that a compaction left, and sends a file with the later ones', async () => {
+  const services = new Services();
+  const { member, snapshots } = services;
+  const open = snapshots.open.bind(snapshots);
+  const asked: (number | undefined)[] = [];
+  snapshots.open = (after?: number) => {
+    asked.push(after);
+    return open();
+  };
+  for (const key of ['a', 'b', 'c', 'd', 'a']) await services.put(key);
+  const all = await changesSince(services, 6);
+  expect([keptIn(all), all.end?.code, new Set(all.got.map((m) => m.compacted))]).toEqual([[], 0, new Set([0])]);
+  expect(all.got.reduce((sum, m) => sum + m.blob.length, 0)).toBe(401_408 + 32);
+  expect(all.got.at(-1)?.remainingBytes).toBe(0);
+  await services.channel.unary(KV.deleteRange, { key: utf8('b') });
+  await services.put('c');
+  await services.put('e');
+  await new Promise<void>((resolve) => member.kv.compact(9, () => resolve()));
+  // `a` was written again at 6, `b` deleted, `c` written again at 8, and `e` is later than 6.
+  const left = await changesSince(services, 6);
+  expect([keptIn(left), left.got[0]?.compacted]).toEqual([['6.0', '5.0'], 9]);
+  expect(keptIn(await changesSince(services, 5))).toEqual(['5.0']);
+  expect([asked, snapshots.readers]).toEqual([[6, 6, 5], 0]);
+});
+
+it('the store must have the earlier revision', async () => {
+  const services = new Services();
+  expect([(await changesSince(services, 2)).end, (await changesSince(services, 0)).end]).toEqual([errors.futureRev, errors.futureRev]);
+});
+
+it('a compaction meanwhile ends it, so that no row is missing', async () => {
+  const services = new Services();
+  const { member, snapshots } = services;
+  for (let i = 0; i < 600; i++) await services.put(`k${i}`);
+  await new Promise<void>((resolve) => member.kv.compact(300, () => resolve()));
+  // The index is read in slices of this clock's time.
+  const { clock } = member;
+  let now = 0;
+  Object.defineProperty(member, 'clock', {
+    value: {
+      mono: () => (now += 1),
+      defer: (fn: () => void) =>
+        clock.defer(() => {
+          if (member.kv.compactRev === 300) member.kv.compact(301, () => undefined);
+          fn();
+        }),
+    },
+  });
+  const { end } = await changesSince(services, 601);
+  expect([end?.code, snapshots.readers]).toEqual([Code.Aborted, 0]);
+});

@@ -1,0 +1,225 @@
+// Elections: who leads, what it proclaims, what observers are told, and what is left when a caller goes.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { Election, KV, Lease } from '../../../../src/api/gen/methods.ts';
+import { Code, errors, type Status } from '../../../../src/api/status.ts';
+import { latin1, utf8, utf8Text } from '../../../../src/base/bytes.ts';
+import { noAuth, refusal, Services, until } from './lone-member.ts';
+
+const name = utf8('e');
+
+let services: Services;
+beforeEach(async () => {
+  services = new Services();
+  for (const ID of [0x1an, 0x1bn]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 100 });
+});
+
+const campaign = (lease: bigint, value: string) => services.channel.unary(Election.campaign, { name, lease, value: utf8(value) });
+const leader = async (): Promise<string> => utf8Text((await services.channel.unary(Election.leader, { name })).kv?.value ?? utf8(''));
+const candidates = async (): Promise<string[]> =>
+  (await services.channel.unary(KV.range, { key: utf8('e/'), rangeEnd: utf8('e0') })).kvs.map(
+    (kv) => `${latin1(kv.key)}=${latin1(kv.value)}`,
+  );
+
+describe('a campaign', () => {
+  it('is won at once by who is alone, with a key of its lease', async () => {
+    const won = await campaign(0x1an, 'a');
+    expect(won.header?.revision).toBe(2);
+    expect(won.leader).toMatchObject({ rev: 2, lease: 0x1an });
+    expect([latin1(won.leader!.name), latin1(won.leader!.key)]).toEqual(['e', 'e/1a']);
+    expect(await candidates()).toEqual(['e/1a=a']);
+    expect(services.member.backend.leaseKeys(0x1an).map(latin1)).toEqual(['e/1a']);
+  });
+
+  it('of another waits for the leader to resign, and keeps its place in the line', async () => {
+    const first = await campaign(0x1an, 'a');
+    let won = false;
+    const second = campaign(0x1bn, 'b').then((answer) => {
+      won = true;
+      return answer;
+    });
+    await until(() => services.member.kv.watchers.watcherCount === 1);
+    expect([won, await leader()]).toEqual([false, 'a']);
+    await services.channel.unary(Election.resign, { leader: first.leader });
+    // The revision is the one at which it entered.
+    expect(await second).toMatchObject({ header: { revision: 3 }, leader: { rev: 3, lease: 0x1bn } });
+    expect(await leader()).toBe('b');
+    expect(services.member.kv.watchers.watcherCount).toBe(0);
+    expect(services.member.listeners).toBe(0);
+  });
+
+  it('is lost when the lease ends during the wait', async () => {
+    const first = await campaign(0x1an, 'a');
+    const second = refusal(campaign(0x1bn, 'b'));
+    await until(() => services.member.kv.watchers.watcherCount === 1);
+    await services.channel.unary(Lease.leaseRevoke, { ID: 0x1bn });
+    await services.channel.unary(Election.resign, { leader: first.leader });
+    expect(await second).toEqual(errors.electionNotLeader);
+  });
+
+  it('made again by the leader proclaims its new value, and writes nothing when that is the old one', async () => {
+    await campaign(0x1an, 'a');
+    expect((await campaign(0x1an, 'a')).leader?.rev).toBe(2);
+    expect(services.member.kv.currentRev).toBe(2);
+    expect((await campaign(0x1an, 'new')).leader?.rev).toBe(2);
+    expect(services.member.kv.currentRev).toBe(3);
+    expect(await candidates()).toEqual(['e/1a=new']);
+  });
+
+  it('without a lease is given one of a minute', async () => {
+    const { leader: won } = await campaign(0n, 'a');
+    expect(won?.lease).not.toBe(0n);
+    expect(latin1(won!.key)).toBe(`e/${won?.lease.toString(16)}`);
+    expect(services.member.lessor.lookup(won!.lease)?.ttl).toBe(60);
+  });
+});
+
+describe('who goes away', () => {
+  it('before it has a lease never stands', async () => {
+    const abort = new AbortController();
+    const asked = refusal(services.channel.unary(Election.campaign, { name, value: name }, { signal: abort.signal }));
+    abort.abort();
+    expect((await asked).code).toBe(Code.Canceled);
+    await until(() => services.member.listeners === 0);
+    expect(services.member.kv.currentRev).toBe(1);
+  });
+
+  it.each([
+    { lease: 0n, left: [] },
+    // The caller may campaign again with its lease, and find that it leads.
+    { lease: 0x1an, left: ['e/1a=e'] },
+  ])('while it is being elected stands no more, unless it has a lease of its own: $lease', async ({ lease, left }) => {
+    const abort = new AbortController();
+    const { member } = services;
+    const propose = member.proposeEncoded.bind(member);
+    member.proposeEncoded = (...args) => {
+      propose(...args);
+      abort.abort();
+    };
+    const asked = services.channel.unary(Election.campaign, { name, lease, value: name }, { signal: abort.signal });
+    expect((await refusal(asked)).code).toBe(Code.Canceled);
+    await until(() => member.listeners === 0);
+    expect(await candidates()).toEqual(left);
+  });
+});
+
+describe('a leader', () => {
+  it('proclaims values under its key and lease', async () => {
+    const { leader: me } = await campaign(0x1an, 'a');
+    expect((await services.channel.unary(Election.proclaim, { leader: me, value: utf8('b') })).header?.revision).toBe(3);
+    expect(await candidates()).toEqual(['e/1a=b']);
+    expect(services.member.backend.leaseKeys(0x1an)).toHaveLength(1);
+  });
+
+  it('of former times neither proclaims nor resigns', async () => {
+    const { leader: former } = await campaign(0x1an, 'a');
+    await services.channel.unary(Election.resign, { leader: former });
+    expect(await candidates()).toEqual([]);
+    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(errors.electionNotLeader);
+    await campaign(0x1an, 'again');
+    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(errors.electionNotLeader);
+    await services.channel.unary(Election.resign, { leader: former });
+    expect(await candidates()).toEqual(['e/1a=again']);
+  });
+
+  it('is asked for in vain where nobody stands, and has to be named', async () => {
+    expect(await refusal(services.channel.unary(Election.leader, { name }))).toEqual(errors.electionNoLeader);
+    expect(await refusal(services.channel.unary(Election.proclaim, { value: name }))).toEqual(errors.electionLeaderMissing);
+    expect(await refusal(services.channel.unary(Election.resign, {}))).toEqual(errors.electionLeaderMissing);
+  });
+
+  it('is the candidate that came first, whatever its key and changes', async () => {
+    await campaign(0x1bn, 'first');
+    const second = campaign(0x1an, 'second');
+    await until(() => services.member.kv.watchers.watcherCount === 1);
+    await campaign(0x1bn, 'first still');
+    const answer = await services.channel.unary(Election.leader, { name });
+    expect([latin1(answer.kv!.value), answer.header?.revision]).toEqual(['first still', 4]);
+    await services.channel.unary(Lease.leaseRevoke, { ID: 0x1bn });
+    expect((await second).leader?.rev).toBe(3);
+  });
+});
+
+describe('an observer', () => {
+  const observe = () => {
+    const opened = services.stream(Election.observe);
+    opened.stream.send({ name });
+    return opened;
+  };
+  const told = (opened: ReturnType<typeof observe>): string[] =>
+    opened.got.map((m) => `${latin1(m.kv!.value)} at ${m.header?.revision}, ${m.kv?.modRevision}`);
+
+  it('is told of each leader and of what it proclaims, in order', async () => {
+    const { leader: first } = await campaign(0x1an, 'a');
+    await services.put('other');
+    const opened = observe();
+    await until(() => opened.got.length === 1);
+    await services.channel.unary(Election.proclaim, { leader: first, value: utf8('a2') });
+    await until(() => opened.got.length === 2);
+    const second = campaign(0x1bn, 'b');
+    await services.channel.unary(Election.proclaim, { leader: first, value: utf8('a3') });
+    await until(() => opened.got.length === 3);
+    await services.channel.unary(Election.resign, { leader: first });
+    await second;
+    await until(() => opened.got.length === 4);
+    expect(told(opened)).toEqual(['a at 3, 2', 'a2 at 4, 4', 'a3 at 6, 6', 'b at 7, 5']);
+    opened.stream.cancel();
+    await until(() => services.member.kv.watchers.watcherCount === 0);
+    expect(services.member.listeners).toBe(0);
+  });
+
+  it('waits for the first leader where there is none', async () => {
+    const opened = observe();
+    await until(() => services.member.kv.watchers.watcherCount === 1);
+    await services.put('e');
+    await services.put('e0');
+    await campaign(0x1an, 'a');
+    await until(() => opened.got.length === 1);
+    expect(told(opened)).toEqual(['a at 4, 4']);
+    await until(() => services.member.kv.watchers.watcherCount === 1);
+    opened.stream.cancel();
+    await until(() => services.member.kv.watchers.watcherCount === 0);
+    expect(services.member.listeners).toBe(0);
+  });
+
+  it('that does not read misses nothing', async () => {
+    const { leader: me } = await campaign(0x1an, 'a');
+    const opened = observe();
+    await until(() => opened.got.length === 1);
+    opened.stream.pause();
+    // The first fills what the connection takes; the rest is more than waits for a reader at a time.
+    for (let i = 0; i < 100; i++)
+      await services.channel.unary(Election.proclaim, { leader: me, value: utf8(`${i} `.padEnd(i === 0 ? 70_000 : 0)) });
+    opened.stream.resume();
+    await until(() => opened.got.length === 101);
+    expect(opened.got.slice(1).map((m) => parseInt(latin1(m.kv!.value)))).toEqual(Array.from({ length: 100 }, (_, i) => i));
+    opened.stream.cancel();
+  });
+
+  it('is let go when it leaves without having read', async () => {
+    const { leader: me } = await campaign(0x1an, 'a');
+    const opened = observe();
+    await until(() => opened.got.length === 1);
+    opened.stream.pause();
+    for (let i = 0; i < 3; i++) await services.channel.unary(Election.proclaim, { leader: me, value: new Uint8Array(40_000) });
+    opened.stream.cancel();
+    await until(() => services.member.kv.watchers.watcherCount === 0);
+    expect(services.member.listeners).toBe(0);
+  });
+
+  it('hears "server stopped" when the member stops', async () => {
+    await campaign(0x1an, 'a');
+    const opened = observe();
+    await until(() => opened.got.length === 1);
+    services.member.stop();
+    await until(() => opened.end !== undefined);
+    expect(opened.end).toEqual(errors.stopped);
+  });
+
+  it('who may not read the keys is sent away without a word', async () => {
+    const denied: Status = errors.permissionDenied;
+    services = new Services({ auth: { ...noAuth, enabled: true, check: () => denied } });
+    const opened = observe();
+    await until(() => opened.end !== undefined);
+    expect([opened.end?.code, opened.got.length]).toEqual([0, 0]);
+  });
+});

@@ -1,0 +1,81 @@
+// Streams whose messages wait for a failpoint: as for a client that does not read, nothing is lost and nothing overtakes.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { KV, Watch } from '../../../../src/api/gen/methods.ts';
+import { setFailpoints } from '../../../../src/base/failpoint.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { Services, until } from './lone-member.ts';
+
+let held: (() => void)[];
+let holds: boolean;
+let services: Services;
+beforeEach(() => {
+  [held, holds, services] = [[], true, new Services()];
+  setFailpoints({ hit: () => undefined, pass: (_name, next) => (holds ? void held.push(() => next(undefined)) : next(undefined)) });
+});
+afterEach(() => setFailpoints(undefined));
+
+/** Lets one message after the other go, and gives how many were waiting at most. */
+async function letGo(done: () => boolean): Promise<number> {
+  let most = 0;
+  await until(() => {
+    most = Math.max(most, held.length);
+    held.shift()?.();
+    return done();
+  });
+  return most;
+}
+
+it.each([true, false])('a watch stream, with a point that waits: %s', async (waits) => {
+  holds = waits;
+  const w = services.stream(Watch.watch);
+  for (const key of ['a', 'b']) w.stream.send({ createRequest: { key: utf8(key) } });
+  if (waits) {
+    await until(() => held.length === 1);
+    expect(w.got).toEqual([]);
+  }
+  await letGo(() => w.got.length === 2);
+  for (const key of ['a', 'b', 'a']) await services.put(key);
+  expect(await letGo(() => w.got.length === 5)).toBeLessThanOrEqual(1);
+  expect(
+    w.got
+      .slice(2)
+      .map((m) => m.events[0]?.kv?.modRevision)
+      .sort(),
+  ).toEqual([2, 3, 4]);
+  // It reads requests again.
+  w.stream.send({ createRequest: { key: utf8('c') } });
+  await letGo(() => w.got.length === 6);
+  await services.put('a');
+  w.stream.cancel();
+  for (const next of held.splice(0)) next();
+  // The last change waited when the client went.
+  expect(w.got).toHaveLength(waits ? 6 : 7);
+  await until(() => services.member.kv.watchers.watcherCount === 0);
+  expect(services.errors).toEqual([]);
+});
+
+it.each([true, false])('a range as a stream, with a point that waits: %s', async (waits) => {
+  holds = waits;
+  const txn = services.member.kv.write();
+  for (let i = 0; i < 35; i++) txn.put(utf8(`k${String(i).padStart(2, '0')}`), utf8('v'), 0n);
+  txn.end();
+  const stream = services.stream(KV.rangeStream);
+  stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l') });
+  if (waits) {
+    await until(() => held.length === 1);
+    expect(stream.got).toEqual([]);
+  }
+  expect(await letGo(() => stream.end !== undefined)).toBeLessThanOrEqual(1);
+  expect(stream.got.map((m) => m.rangeResponse?.kvs.length)).toEqual([10, 20, 5]);
+  expect(latin1(stream.got[2]!.rangeResponse!.kvs[4]!.key)).toBe('k34');
+  expect(stream.end?.code).toBe(0);
+});
+
+it('what was held when its client went is not sent', async () => {
+  const stream = services.stream(KV.rangeStream);
+  stream.stream.send({ key: utf8('k') });
+  await until(() => held.length === 1);
+  stream.stream.cancel();
+  held[0]?.();
+  expect([stream.got, services.errors, services.member.listeners]).toEqual([[], [], 0]);
+});

@@ -1,0 +1,90 @@
+// KV calls before and behind the log: what reaches it, what does not, and when a compaction answers.
+import { expect, it } from 'vitest';
+import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
+import { KV, Lease } from '../../../../src/api/gen/methods.ts';
+import type { ApplyResult } from '../../../../src/api/proposal.ts';
+import { errors } from '../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { refusal, Services, until } from './lone-member.ts';
+
+const key = utf8('k');
+const put = { requestPut: { key, value: utf8('v') } };
+const range = (serializable = false) => ({ requestRange: { key, serializable } });
+
+it('a txn that only reads leaves the log alone, and needs a leader unless all its ranges are serializable', async () => {
+  const services = new Services();
+  const { channel, member } = services;
+  await services.put('k', 'v');
+  const index = member.appliedIndex;
+  const answer = await channel.unary(KV.txn, { success: [range()], failure: [range(true)] });
+  expect([answer.succeeded, answer.header?.revision, latin1(answer.responses[0]!.responseRange!.kvs[0]!.value)]).toEqual([true, 2, 'v']);
+  expect(member.appliedIndex).toBe(index);
+  member.loseLeader();
+  expect(await refusal(channel.unary(KV.txn, { success: [range(true)], failure: [range()] }))).toEqual(errors.noLeader);
+  expect((await channel.unary(KV.txn, { success: [range(true)], failure: [range(true)] })).succeeded).toBe(true);
+  expect(await refusal(channel.unary(KV.txn, { success: [{ requestRange: { key, revision: 9, serializable: true } }] }))).toEqual(
+    errors.futureRev,
+  );
+});
+
+it('each request is checked before it is proposed', async () => {
+  const { channel, member } = new Services({ config: { maxTxnOps: 2 } });
+  const index = member.appliedIndex;
+  const none = new Uint8Array(0);
+  expect(await refusal(channel.unary(KV.range, { key: none }))).toEqual(errors.emptyKey);
+  expect(await refusal(channel.unary(KV.put, { key: none }))).toEqual(errors.emptyKey);
+  expect(await refusal(channel.unary(KV.deleteRange, { key: none }))).toEqual(errors.emptyKey);
+  expect(await refusal(channel.unary(KV.txn, { success: [range(), range(), range()] }))).toEqual(errors.tooManyOps);
+  expect(member.appliedIndex).toBe(index);
+});
+
+it('a full store takes nothing more, raises the alarm, and lets keys be deleted', async () => {
+  const { channel, member } = new Services({ config: { quotaBackendBytes: 1000 } });
+  await channel.unary(KV.put, { key, value: new Uint8Array(600) });
+  for (const large of [
+    () => channel.unary(KV.put, { key, value: new Uint8Array(200) }),
+    () => channel.unary(KV.txn, { failure: [{ requestPut: { key, value: new Uint8Array(200) } }] }),
+  ]) {
+    expect(await refusal(large())).toEqual(errors.noSpace);
+    expect(member.alarms.list(0)).toEqual([{ memberId: member.memberId, alarm: AlarmType.NOSPACE }]);
+    member.alarms.deactivate(member.memberId, AlarmType.NOSPACE);
+  }
+  // A lease is small.
+  await channel.unary(Lease.leaseGrant, { ID: 1n, TTL: 60 });
+  // Whether there is room is asked before the shape of the request.
+  expect(await refusal(channel.unary(KV.put, { key: new Uint8Array(0), value: new Uint8Array(400) }))).toEqual(errors.noSpace);
+  expect(member.kv.currentRev).toBe(2);
+  expect((await channel.unary(KV.deleteRange, { key })).deleted).toBe(1);
+});
+
+it('a lease is refused as well where there is no room for one', async () => {
+  const { channel, member } = new Services({ config: { quotaBackendBytes: 64 } });
+  expect(await refusal(channel.unary(Lease.leaseGrant, { ID: 1n, TTL: 60 }))).toEqual(errors.noSpace);
+  expect([member.lessor.count, member.alarms.isRaised(AlarmType.NOSPACE)]).toEqual([0, true]);
+});
+
+it('a compaction answers when it is applied, a physical one when its last row is gone', async () => {
+  const { channel, member, ...services } = new Services();
+  expect(await refusal(channel.unary(KV.compact, { revision: 5 }))).toEqual(errors.futureRev);
+  let removed: (() => void) | undefined;
+  const result: ApplyResult = { error: undefined, rev: 7, body: [], whenCompacted: (fn) => (removed = fn) };
+  member.propose = (_request, _auth, completion) => completion.complete(undefined, result);
+  expect((await channel.unary(KV.compact, { revision: 5 })).header?.revision).toBe(7);
+  expect(removed).toBeUndefined();
+  let answered = 0;
+  const physical = channel.unary(KV.compact, { revision: 5, physical: true }).then((r) => (answered = r.header?.revision ?? -1));
+  await until(() => removed !== undefined);
+  expect(answered).toBe(0);
+  removed?.();
+  expect(await physical).toBe(7);
+  member.propose = (_request, _auth, completion) => completion.complete(errors.timeout, undefined);
+  expect(await refusal(channel.unary(KV.compact, { revision: 5 }))).toEqual(errors.timeout);
+  expect(services.errors).toEqual([]);
+});
+
+it('a txn that writes goes through the log', async () => {
+  const { channel, member } = new Services();
+  const index = member.appliedIndex;
+  expect(await channel.unary(KV.txn, { success: [range(), put] })).toMatchObject({ succeeded: true, header: { revision: 2 } });
+  expect(member.appliedIndex).toBe(index + 1);
+});

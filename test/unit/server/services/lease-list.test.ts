@@ -1,0 +1,63 @@
+// Who may not see every key is listed the leases only after each of them was looked at: that takes many turns of the loop when there are many.
+import { expect, it } from 'vitest';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import type { ServiceContext } from '../../../../src/server/services/context.ts';
+import { LeaseLists } from '../../../../src/server/services/lease-list.ts';
+
+const user = { username: 'ann', revision: 1 };
+
+/** @param hidden  the lease that has a key out of reach */
+function listsOf(leases: number, hidden: number): { lists: LeaseLists; turn: () => boolean; checksOfTurns: number[] } {
+  const ids = Array.from({ length: leases }, (_, i) => BigInt(i + 1));
+  const deferred: (() => void)[] = [];
+  const checksOfTurns = [0];
+  let now = 0;
+  const clock = { mono: () => now, defer: (fn: () => void) => deferred.push(fn) };
+  const auth = {
+    enabled: true,
+    checkAdmin: (info: unknown) => (info === user ? errors.permissionDenied : undefined),
+    checkLease(_info: unknown, id: bigint, write: boolean) {
+      // Nobody has to be able to write the keys.
+      if (write) return errors.authNotEnabled;
+      // Each takes 10 µs.
+      now += 0.01;
+      checksOfTurns.push((checksOfTurns.pop() as number) + 1);
+      return id === BigInt(hidden) ? errors.permissionDenied : undefined;
+    },
+  };
+  const lessor = { ids: () => ids, list: (done: (leases: unknown) => void) => done(ids.map((id) => ({ id }))) };
+  const context = { member: { clock, auth, lessor, kv: { currentRev: 1 } }, header: () => Buffer.alloc(2), staleAuth: () => undefined };
+  const turn = (): boolean => {
+    checksOfTurns.push(0);
+    for (const fn of deferred.splice(0)) fn();
+    return deferred.length > 0;
+  };
+  return { lists: new LeaseLists(context as unknown as ServiceContext), turn, checksOfTurns };
+}
+
+it.each([
+  ['all may be seen', 0],
+  ['one may not', 4000],
+])('50,000 leases of which %s take short turns', (_name, hidden) => {
+  const { lists, turn, checksOfTurns } = listsOf(50_000, hidden);
+  const answers: (Status | number)[] = [];
+  const call = {
+    cancelled: false,
+    fail: (status: Status) => answers.push(status),
+    replyEncoded: (parts: readonly Uint8Array[]) => answers.push(parts.reduce((sum, part) => sum + part.length, 0)),
+  };
+  lists.answer(call as never, user as never);
+  while (turn());
+  expect(Math.max(...checksOfTurns) * 0.01).toBeLessThan(5);
+  expect(checksOfTurns.reduce((sum, n) => sum + n)).toBe(hidden === 0 ? 50_000 : hidden);
+  expect(answers).toEqual([hidden === 0 ? expect.any(Number) : errors.permissionDenied]);
+});
+
+it('a call that was given up is looked after no further', () => {
+  const { lists, turn, checksOfTurns } = listsOf(50_000, 0);
+  const call = { cancelled: false, fail: expect.unreachable, replyEncoded: expect.unreachable };
+  lists.answer(call as never, user as never);
+  call.cancelled = true;
+  while (turn());
+  expect(checksOfTurns.reduce((sum, n) => sum + n)).toBeLessThan(1000);
+});

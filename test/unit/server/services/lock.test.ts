@@ -1,0 +1,206 @@
+// Locks: who holds one, and what becomes of the keys of those who wait, lose their lease or go away.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { KV, Lease, Lock } from '../../../../src/api/gen/methods.ts';
+import { Code, errors } from '../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { refusal, Services, until } from './lone-member.ts';
+
+const name = utf8('l');
+
+let services: Services;
+beforeEach(async () => {
+  services = new Services();
+  for (const ID of [0x1an, 0x1bn, 0x1cn]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 100 });
+});
+
+const lock = (lease: bigint, signal?: AbortSignal) => services.channel.unary(Lock.lock, { name, lease }, { signal });
+const keys = async (): Promise<string[]> =>
+  (await services.channel.unary(KV.range, { key: utf8('l/'), rangeEnd: utf8('l0') })).kvs.map((kv) => `${latin1(kv.key)} ${kv.lease}`);
+const waiting = (count: number) => until(() => services.member.kv.watchers.watcherCount === count);
+
+it('a free lock is held by a key of the lease, also when it is asked for again', async () => {
+  const first = await lock(0x1an);
+  expect([latin1(first.key), first.header?.revision]).toEqual(['l/1a', 2]);
+  await services.put('other');
+  const again = await lock(0x1an);
+  expect([latin1(again.key), again.header?.revision]).toEqual(['l/1a', 3]);
+  expect(await keys()).toEqual([`l/1a ${0x1a}`]);
+  expect(services.member.listeners).toBe(0);
+});
+
+it('without a lease one of a minute is made', async () => {
+  const { key } = await lock(0n);
+  const id = BigInt(`0x${latin1(key).slice(2)}`);
+  expect(services.member.lessor.lookup(id)?.ttl).toBe(60);
+});
+
+it('who waits holds it as soon as the key before it is gone, as of that revision', async () => {
+  const { key } = await lock(0x1an);
+  const second = lock(0x1bn);
+  await waiting(1);
+  // Asked for twice under one lease, it is the same place in the line.
+  const twin = lock(0x1bn);
+  await waiting(2);
+  expect((await services.channel.unary(Lock.unlock, { key })).header?.revision).toBe(4);
+  expect((await second).header?.revision).toBe(4);
+  expect(latin1((await twin).key)).toBe('l/1b');
+  expect(await keys()).toEqual([`l/1b ${0x1b}`]);
+  await waiting(0);
+});
+
+it('whose lease ends while it waits is told that its session is over, and never holds the lock', async () => {
+  const { key } = await lock(0x1an);
+  const second = refusal(lock(0x1bn));
+  await waiting(1);
+  await services.channel.unary(Lease.leaseRevoke, { ID: 0x1bn });
+  const rev = services.member.kv.currentRev;
+  await services.channel.unary(Lock.unlock, { key });
+  expect(await second).toEqual(errors.sessionExpired);
+  // There was nothing to take away.
+  expect(services.member.kv.currentRev).toBe(rev + 1);
+});
+
+it('an unknown lease is refused with its reason, as an error of no kind', async () => {
+  expect(await refusal(lock(77n))).toEqual({ code: Code.Unknown, message: errors.leaseNotFound.message });
+  expect(services.member.listeners).toBe(0);
+});
+
+describe('who goes away before it has the free lock', () => {
+  /** Asks for the lock, and leaves when the key is proposed. */
+  const askAndLeave = async (lease: bigint): Promise<void> => {
+    const abort = new AbortController();
+    const { member } = services;
+    const propose = member.proposeEncoded.bind(member);
+    member.proposeEncoded = (...args) => {
+      propose(...args);
+      abort.abort();
+    };
+    expect((await refusal(lock(lease, abort.signal))).code).toBe(Code.Canceled);
+    member.proposeEncoded = propose;
+  };
+
+  it('leaves no key when nobody knows its lease', async () => {
+    await askAndLeave(0n);
+    await until(() => services.member.kv.currentRev === 3);
+    expect(await keys()).toEqual([]);
+  });
+
+  it('may ask again with its lease, and then keeps the lock', async () => {
+    await askAndLeave(0x1an);
+    const again = await lock(0x1an);
+    expect(again.header?.revision).toBe(2);
+    await until(() => services.member.listeners === 0);
+    expect(await keys()).toEqual([`l/1a ${0x1a}`]);
+  });
+
+  it('keeps the lock that an earlier call took', async () => {
+    await lock(0x1an);
+    await askAndLeave(0x1an);
+    await until(() => services.member.listeners === 0);
+    expect(await keys()).toEqual([`l/1a ${0x1a}`]);
+  });
+});
+
+it('who goes away before it has a lease takes no place in the line', async () => {
+  const abort = new AbortController();
+  const asked = refusal(lock(0n, abort.signal));
+  abort.abort();
+  expect((await asked).code).toBe(Code.Canceled);
+  await until(() => services.member.listeners === 0);
+  expect(services.member.kv.currentRev).toBe(1);
+});
+
+describe('who goes away in the moment in which the lock becomes free', () => {
+  const leave = async (lease: bigint): Promise<void> => {
+    const { key } = await lock(0x1an);
+    const abort = new AbortController();
+    const second = refusal(lock(lease, abort.signal));
+    await waiting(1);
+    const { member } = services;
+    const read = member.linearizableRead.bind(member);
+    let reads = 0;
+    member.linearizableRead = (done) => {
+      // The first shows that nobody stands before it, the second that its own key is there.
+      if (++reads === 2) abort.abort();
+      read(done);
+    };
+    await services.channel.unary(Lock.unlock, { key });
+    expect((await second).code).toBe(Code.Canceled);
+    await until(() => member.listeners === 0);
+  };
+
+  it('does not hold it', async () => {
+    await leave(0n);
+    expect(await keys()).toEqual([]);
+  });
+
+  it('may have asked again with its lease, so that this call leaves its key', async () => {
+    await leave(0x1bn);
+    expect(await keys()).toEqual([`l/1b ${0x1b}`]);
+    expect((await lock(0x1bn)).header?.revision).toBe(4);
+  });
+});
+
+it('who waits when the member is about to stop leaves no key, whoever made its lease', async () => {
+  await lock(0x1an);
+  const waiters = [refusal(lock(0x1bn)), refusal(lock(0n))];
+  await waiting(2);
+  await services.endWaits();
+  expect(await Promise.all(waiters)).toEqual([errors.stopped, errors.stopped]);
+  expect(await keys()).toEqual([`l/1a ${0x1a}`]);
+  expect(services.member.listeners).toBe(0);
+});
+
+it('a stop does not wait long for keys that cannot be deleted', async () => {
+  await lock(0x1an);
+  void refusal(lock(0x1bn));
+  await waiting(1);
+  const { member } = services;
+  // As without a majority.
+  member.linearizableRead = () => {};
+  await services.endWaits();
+  expect(member.listeners).toBe(1);
+});
+
+it('who gives up leaves the line to those behind', async () => {
+  const { key } = await lock(0x1an);
+  const abort = new AbortController();
+  const second = refusal(lock(0x1bn, abort.signal));
+  await waiting(1);
+  const third = lock(0x1cn);
+  await waiting(2);
+  abort.abort();
+  await second;
+  await until(() => services.member.kv.currentRev === 5);
+  expect(await keys()).toEqual([`l/1a ${0x1a}`, `l/1c ${0x1c}`]);
+  await services.channel.unary(Lock.unlock, { key });
+  expect(latin1((await third).key)).toBe('l/1c');
+  expect(services.member.listeners).toBe(0);
+});
+
+it('a key that was taken away and made anew has a new place in the line', async () => {
+  const { key } = await lock(0x1an);
+  const second = refusal(lock(0x1bn));
+  await waiting(1);
+  await services.channel.unary(Lock.unlock, { key: utf8('l/1b') });
+  const third = lock(0x1cn);
+  await waiting(2);
+  const again = lock(0x1bn);
+  await waiting(3);
+  await services.channel.unary(Lock.unlock, { key });
+  expect(await second).toEqual(errors.sessionExpired);
+  await services.channel.unary(Lock.unlock, await third);
+  expect(latin1((await again).key)).toBe('l/1b');
+});
+
+it('a wait outlasts the loss of the leader, also when the call was to have one', async () => {
+  const { key } = await lock(0x1an);
+  const second = services.channel.unary(Lock.lock, { name, lease: 0x1bn }, { metadata: { hasleader: 'true' } });
+  await waiting(1);
+  const { member } = services;
+  const { leader } = member;
+  member.loseLeader();
+  member.leader = leader;
+  await services.channel.unary(Lock.unlock, { key });
+  expect(latin1((await second).key)).toBe('l/1b');
+});

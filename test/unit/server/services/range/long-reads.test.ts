@@ -1,0 +1,146 @@
+// What is done with very many rows once they are read takes several turns of the loop, and so does a txn that reads them.
+import { beforeEach, describe, expect, it } from 'vitest';
+import {
+  RangeRequest,
+  RangeRequest_SortOrder as Order,
+  RangeRequest_SortTarget as Target,
+  RangeResponse,
+  TxnRequest,
+  TxnResponse,
+} from '../../../../../src/api/gen/etcdserverpb.ts';
+import { KV } from '../../../../../src/api/gen/methods.ts';
+import { errors, type Status } from '../../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../../src/base/bytes.ts';
+import { RealClock } from '../../../../../src/host/real-clock.ts';
+import type { UnaryCall } from '../../../../../src/wire/call.ts';
+import { Services, until } from '../lone-member.ts';
+
+const rows = 3000;
+const everything = { key: utf8('k'), rangeEnd: utf8('l'), serializable: true };
+const keyOf = (i: number): string => `k${String(i).padStart(4, '0')}`;
+
+/** A millisecond goes by between two looks, so that all long work pauses; and turns are counted. */
+class SlowClock extends RealClock {
+  turns = 0;
+  #now = 0;
+  override mono(): number {
+    return ++this.#now;
+  }
+  override defer(fn: () => void): void {
+    super.defer(() => {
+      this.turns++;
+      fn();
+    });
+  }
+}
+
+let clock: SlowClock;
+let services: Services;
+beforeEach(() => {
+  clock = new SlowClock();
+  services = new Services({ clock });
+  const txn = services.member.kv.write();
+  for (let i = 0; i < rows; i++) txn.put(utf8(keyOf(i)), utf8(String((i * 7919) % rows).padStart(4, '0')), 0n);
+  txn.end();
+});
+
+class Call {
+  readonly metadata = new Map();
+  readonly peer = { address: 'test', commonName: undefined, viaGateway: false };
+  readonly request: object;
+  readonly requestBytes = new Uint8Array(0);
+  readonly connectionLoad = { largeReads: 0 };
+  cancelled = false;
+  /** The turn in which the last row was read, and that of the answer. */
+  readTurn = 0;
+  answerTurn = 0;
+  answer: Buffer | undefined;
+  failed: Status | undefined;
+
+  constructor(method: { readonly path: string }, request: object) {
+    this.request = request;
+    services.table.unary.get(method.path)?.handler(this as unknown as UnaryCall<unknown, unknown>);
+  }
+  set workedMs(_: number) {
+    this.readTurn = clock.turns;
+  }
+  replyEncoded(parts: readonly Uint8Array[]): void {
+    this.answer = Buffer.concat(parts);
+    this.answerTurn = clock.turns;
+  }
+  fail(status: Status): void {
+    this.failed = status;
+  }
+}
+
+const range = (request: Partial<RangeRequest>): Call => new Call(KV.range, { ...RangeRequest.create(), ...everything, ...request });
+const txn = (...requests: Partial<RangeRequest>[]): Call =>
+  new Call(KV.txn, TxnRequest.decode(TxnRequest.encode({ success: requests.map((r) => ({ requestRange: { ...everything, ...r } })) })));
+
+describe('a range', () => {
+  it.each([
+    ['sorts', { sortTarget: Target.VALUE, sortOrder: Order.DESCEND, limit: 2 }, 2, 4],
+    ['filters', { minModRevision: 3 }, 0, 1],
+    ['strips', { keysOnly: true }, rows, 2],
+  ])('%s its rows over several turns', async (_, request, count, turns) => {
+    const call = range(request);
+    await until(() => call.answer !== undefined);
+    const { kvs } = RangeResponse.decode(call.answer!);
+    expect(kvs).toHaveLength(count);
+    if (count === 2) expect(kvs.map((kv) => latin1(kv.value))).toEqual(['2999', '2998']);
+    expect(call.answerTurn - call.readTurn).toBeGreaterThanOrEqual(turns);
+    expect(call.connectionLoad.largeReads).toBe(0);
+  });
+
+  it('gives up when its client has gone', async () => {
+    const call = range({ sortTarget: Target.VALUE });
+    await until(() => call.readTurn > 0);
+    expect(call.connectionLoad.largeReads).toBe(1);
+    call.cancelled = true;
+    await until(() => call.connectionLoad.largeReads === 0);
+    expect(call.answer).toBeUndefined();
+  });
+});
+
+describe('a txn that reads very many rows', () => {
+  it('takes several turns, and sees one revision in all of them', async () => {
+    const call = txn({}, { countOnly: true }, { sortTarget: Target.MOD, sortOrder: Order.DESCEND });
+    expect(call.answer).toBeUndefined();
+    for (let i = 0; call.answer === undefined; i++) {
+      await services.put(keyOf(rows - 1 - (i % rows)), 'later');
+      await services.put(`k-${String(i)}`, 'later');
+    }
+    expect(services.member.kv.currentRev).toBeGreaterThan(10);
+    const { header, responses } = TxnResponse.decode(call.answer);
+    const [first, second, third] = responses.map((r) => r.responseRange!);
+    expect([header?.revision, first?.header?.revision, third?.header?.revision]).toEqual([2, 2, 2]);
+    expect([first?.count, second?.count, third?.kvs.length]).toEqual([rows, rows, rows]);
+    expect(first?.kvs.map((kv) => latin1(kv.key))).toEqual(Array.from({ length: rows }, (_, i) => keyOf(i)));
+    expect([...first!.kvs, ...third!.kvs].some((kv) => latin1(kv.value) === 'later')).toBe(false);
+  });
+
+  it('begins anew when its revision is compacted on the way', async () => {
+    const call = txn({});
+    await services.put('k0000', 'later');
+    const { kv } = services.member;
+    expect(call.answer).toBeUndefined();
+    kv.compact(kv.currentRev, () => undefined);
+    await until(() => call.answer !== undefined);
+    const { header, responses } = TxnResponse.decode(call.answer!);
+    expect(header?.revision).toBe(3);
+    expect(responses[0]?.responseRange?.kvs).toHaveLength(rows);
+    expect(latin1(responses[0]!.responseRange!.kvs[0]!.value)).toBe('later');
+    // One that was asked for by its number stays compacted.
+    const old = txn({ revision: 2 });
+    await until(() => old.failed !== undefined);
+    expect(old.failed).toEqual(errors.compacted);
+  });
+
+  it('gives up when its client has gone', async () => {
+    const call = txn({});
+    expect(call.connectionLoad.largeReads).toBe(1);
+    call.cancelled = true;
+    await until(() => call.connectionLoad.largeReads === 0);
+    expect(call.answer).toBeUndefined();
+  });
+});

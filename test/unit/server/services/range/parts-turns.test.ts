@@ -1,0 +1,102 @@
+// Answers in parts take turns: each has two milliseconds, all together four in one turn of the loop, and one whose client is slow waits for it.
+import { beforeEach, expect, it } from 'vitest';
+import type { UnreadRows } from '../../../../../src/server/mvcc/unread-rows.ts';
+import type { ServiceContext } from '../../../../../src/server/services/context.ts';
+import { RangeParts } from '../../../../../src/server/services/range/sent-in-parts.ts';
+import { ManualClock } from '../../../store/revlog/harness.ts';
+
+let clock: ManualClock;
+let parts: RangeParts;
+/** Who read, and for how long it might. */
+let reads: string[];
+beforeEach(() => {
+  clock = new ManualClock();
+  parts = new RangeParts({ member: { clock } } as unknown as ServiceContext);
+  reads = [];
+});
+
+/** An answer whose rows take so many reads, of so many ms each. */
+class Answer {
+  readonly name: string;
+  readonly #readMs: number;
+  left: number;
+  /** Whether the client takes what is sent. */
+  flows = true;
+  sent = 0;
+  cancelled = false;
+  onCancel: (() => void) | undefined;
+  onDrain: (() => void) | undefined;
+  closed = 0;
+  onAwaited: (() => void) | undefined;
+  readonly isAwaited = false;
+  readonly bytes = 10;
+
+  constructor(name: string, left: number, readMs = 2) {
+    this.name = name;
+    this.left = left;
+    this.#readMs = readMs;
+  }
+  begin(): this {
+    parts.answer(this as never, [new Uint8Array(1)], this as unknown as UnreadRows, [new Uint8Array(2)]);
+    return this;
+  }
+  replyBegin(bytes: number): boolean {
+    expect(bytes).toBe(13);
+    return true;
+  }
+  replyPart(): boolean {
+    this.sent++;
+    return this.flows;
+  }
+  read(until: number): readonly Uint8Array[] {
+    reads.push(`${this.name} ${until - clock.now}`);
+    clock.now += this.#readMs;
+    this.left--;
+    return [new Uint8Array(1)];
+  }
+  get finished(): boolean {
+    return this.left === 0;
+  }
+  close(): void {
+    this.closed++;
+  }
+}
+const turn = (): string[] => {
+  clock.turn();
+  return reads.splice(0);
+};
+
+it('two answers go on side by side', () => {
+  const answers = [new Answer('a', 3).begin(), new Answer('b', 2).begin()];
+  expect([turn(), turn(), turn(), turn()]).toEqual([['a 2', 'b 2'], ['a 2', 'b 2'], ['a 2'], []]);
+  expect(answers.map((a) => [a.sent, a.closed])).toEqual([
+    [4, 1],
+    [3, 1],
+  ]);
+  expect(clock.turn()).toBe(false);
+});
+
+it('what is left of a turn is what the next one gets, and who had none goes on in the next turn', () => {
+  for (const [name, readMs] of [
+    ['a', 3],
+    ['b', 9],
+    ['c', 1],
+  ] as const)
+    new Answer(name, 1, readMs).begin();
+  expect([turn(), turn()]).toEqual([['a 2', 'b 1'], ['c 2']]);
+});
+
+it('one whose client is slow reads once for each time that it takes something', () => {
+  const slow = new Answer('slow', 3);
+  slow.flows = false;
+  slow.begin();
+  expect([slow.sent, turn()]).toEqual([1, []]);
+  for (let i = 0; i < 2; i++) {
+    slow.onDrain?.();
+    slow.onDrain?.();
+    expect([turn(), turn()]).toEqual([['slow 2'], []]);
+  }
+  // A compaction waits for it.
+  slow.onAwaited?.();
+  expect([turn(), slow.finished, slow.closed]).toEqual([['slow 2'], true, 1]);
+});

@@ -1,0 +1,29 @@
+import { expect, it } from 'vitest';
+import { sharedBytesMax, type SharedChunk, SharedChunks } from '../../../../../src/server/services/range/shared-chunks.ts';
+
+const chunkOf = (bytes: number): SharedChunk => ({ chunk: { parts: [], rows: 1, bytes, isLast: false }, nextKey: new Uint8Array(1) });
+
+it('keeps chunks only for streams of the same list, and only while there are several', () => {
+  const shared = new SharedChunks();
+  const [first, other, chunk] = [shared.join('list'), shared.join('other'), chunkOf(1)];
+  first.offer(0, chunk);
+  const second = shared.join('list');
+  first.offer(1, chunk);
+  first.leave();
+  expect([second.get(0), second.get(1), other.get(1)]).toEqual([undefined, chunk, undefined]);
+  second.leave();
+  expect(shared.join('list').get(1)).toBeUndefined();
+});
+
+it('has one limit for all lists, and room again when a list has ended', () => {
+  const shared = new SharedChunks();
+  const [a, a2, b] = [shared.join('a'), shared.join('a'), shared.join('b')];
+  shared.join('b');
+  a.offer(0, chunkOf(sharedBytesMax));
+  b.offer(0, chunkOf(1));
+  expect([a2.get(0)?.chunk.bytes, b.get(0)]).toEqual([sharedBytesMax, undefined]);
+  a.leave();
+  a2.leave();
+  b.offer(0, chunkOf(sharedBytesMax));
+  expect(b.get(0)).toBeDefined();
+});

@@ -1,0 +1,294 @@
+// RangeStream: chunks that joined are the answer of Range, and what it refuses.
+import { beforeEach, describe, expect, it } from 'vitest';
+import {
+  RangeRequest_SortOrder as Order,
+  RangeRequest_SortTarget as Target,
+  type RangeRequest,
+} from '../../../../../src/api/gen/etcdserverpb.ts';
+import { KV } from '../../../../../src/api/gen/methods.ts';
+import type { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
+import { errors } from '../../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../../src/base/bytes.ts';
+import { rowKey } from '../../../../../src/server/mvcc/key-value.ts';
+import { revisionKey } from '../../../../../src/store/bbolt/revision-key.ts';
+import { CorruptError } from '../../../../../src/store/backend.ts';
+import type { ServerConfig } from '../../../../../src/server/config/config.ts';
+import { ModelBackend } from '../../mvcc/model-backend.ts';
+import { noAuth, type Opened, Services, until } from '../lone-member.ts';
+
+const keys = 25;
+const keyOf = (i: number): string => `k${String(i).padStart(2, '0')}`;
+const all = Array.from({ length: keys }, (_, i) => keyOf(i));
+
+let services: Services;
+/** Revision 2 has all keys, and the one after it another value of the first. */
+function start(valueBytes: number, options: ConstructorParameters<typeof Services>[0] = {}): void {
+  services = new Services(options);
+  const { kv } = services.member;
+  const txn = kv.write();
+  all.forEach((key, i) => txn.put(utf8(key), utf8(String(i).padStart(valueBytes, '0')), 0n));
+  txn.end();
+  const later = kv.write();
+  later.put(utf8(keyOf(0)), utf8('0'.repeat(valueBytes + 1)), 0n);
+  later.end();
+}
+beforeEach(() => start(2));
+
+type Stream = Opened<RangeRequest, { rangeResponse: unknown }>;
+function open(request: Partial<RangeRequest>): Stream {
+  const stream = services.stream(KV.rangeStream);
+  stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+  return stream as unknown as Stream;
+}
+/** The chunks: their keys, and what the last one tells. */
+async function read(request: Partial<RangeRequest>) {
+  const stream = services.stream(KV.rangeStream);
+  stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+  await until(() => stream.end !== undefined);
+  const chunks = stream.got.map((m) => m.rangeResponse!);
+  const last = chunks.at(-1);
+  expect(chunks.slice(0, -1).every((c) => c.header === undefined && !c.more && c.count === 0)).toBe(true);
+  return {
+    end: stream.end,
+    sizes: chunks.map((c) => c.kvs.length),
+    kvs: chunks.flatMap((c) => c.kvs),
+    keys: chunks.flatMap((c) => c.kvs.map((kv) => latin1(kv.key))),
+    tail: [last?.header?.revision, last?.more, last?.count],
+  };
+}
+
+describe('in key order', () => {
+  it.each([
+    ['everything', {}, [10, 15], false],
+    ['up to a limit', { limit: 12 }, [10, 2], true],
+    ['up to a limit that is a whole chunk', { limit: 10 }, [10], true],
+    ['up to as many as there are', { limit: keys }, [10, 15], false],
+    ['all at once when the limit is below zero', { limit: -1 }, [keys], false],
+    ['the number alone', { countOnly: true }, [0], false],
+    ['the number alone, whatever the limit', { countOnly: true, limit: 3 }, [0], false],
+  ])('%s', async (_, request, sizes, more) => {
+    const answer = await read(request);
+    expect(answer.end?.code).toBe(0);
+    expect(answer.sizes).toEqual(sizes);
+    expect(answer.keys).toEqual(
+      all.slice(
+        0,
+        sizes.reduce((a, b) => a + b),
+      ),
+    );
+    expect(answer.tail).toEqual([3, more, keys]);
+  });
+
+  it('reads at the revision that was asked for, and tells the newest', async () => {
+    const old = await read({ revision: 2 });
+    expect([latin1(old.kvs[0]!.value), old.tail]).toEqual(['00', [3, false, keys]]);
+    expect(latin1((await read({})).kvs[0]!.value)).toBe('000');
+    expect((await read({ revision: 4 })).end).toEqual(errors.futureRev);
+  });
+
+  it('gives keys without values where that is wanted', async () => {
+    const answer = await read({ keysOnly: true });
+    expect(answer.keys).toEqual(all);
+    expect(answer.kvs.every((kv) => kv.value.length === 0 && kv.modRevision >= 2)).toBe(true);
+  });
+
+  it('gives one key, or none', async () => {
+    expect(await read({ key: utf8('k03'), rangeEnd: new Uint8Array(0) })).toMatchObject({ keys: ['k03'], tail: [3, false, 1] });
+    expect(await read({ key: utf8('a'), rangeEnd: utf8('b') })).toMatchObject({ sizes: [0], tail: [3, false, 0] });
+  });
+});
+
+const limited = (maxRequestBytes: number): { config: Partial<ServerConfig> } => ({ config: { maxRequestBytes } });
+
+it.each([
+  ['halved while they are large, down to one key', 1000, [10, 5, 2, 1, 1, 1, 1, 1, 1, 1, 1]],
+  ['kept while they are about as large as a request', 10_000, [10, 10, 5]],
+  ['doubled while they are small', 100_000, [10, 15]],
+])('chunks are %s, in any order of rows', async (_, maxRequestBytes, sizes) => {
+  start(1000, limited(maxRequestBytes));
+  expect((await read({})).sizes).toEqual(sizes);
+  // Values go up with keys here.
+  expect(await read({ sortTarget: Target.VALUE, revision: 2 })).toMatchObject({ sizes, keys: all, tail: [3, false, keys] });
+});
+
+describe('sorted by something else', () => {
+  it.each([
+    [{}, [10, 15], false],
+    [{ limit: 12 }, [10, 2], true],
+    [{ limit: 3 }, [3], true],
+    [{ limit: -1 }, [keys], false],
+  ])('keeps limits and counts: %o', async (request, sizes, more) => {
+    const answer = await read({ sortTarget: Target.MOD, revision: 2, ...request });
+    expect(answer.sizes).toEqual(sizes);
+    expect(answer.tail).toEqual([3, more, keys]);
+    expect(answer.end?.code).toBe(0);
+  });
+
+  it('gives each key once, in the order of the single answer', async () => {
+    const written = ['k03', 'k20', 'k07', 'k11'];
+    for (const key of written) await services.put(key);
+    const answer = await read({ sortTarget: Target.MOD });
+    expect(answer.keys.toSorted()).toEqual(all);
+    expect(answer.keys.slice(-4)).toEqual(written);
+  });
+
+  it('sorts what is in one chunk', async () => {
+    const answer = await read({ rangeEnd: utf8('k05'), sortTarget: Target.MOD });
+    expect(answer.keys).toEqual(['k01', 'k02', 'k03', 'k04', 'k00']);
+    expect(answer.tail).toEqual([3, false, 5]);
+    expect(await read({ sortTarget: Target.MOD, countOnly: true })).toMatchObject({ sizes: [0], tail: [3, false, keys] });
+  });
+});
+
+it.each([
+  ['no key', { key: new Uint8Array(0) }, errors.emptyKey],
+  ['descending order', { sortOrder: Order.DESCEND }, errors.rangeStreamSort],
+  ['an order by something else than the key', { sortOrder: Order.ASCEND, sortTarget: Target.MOD }, errors.rangeStreamSort],
+  ['a least revision', { minModRevision: 1 }, errors.rangeStreamFilter],
+  ['a greatest revision', { maxModRevision: 1 }, errors.rangeStreamFilter],
+  ['a least create revision', { minCreateRevision: 1 }, errors.rangeStreamFilter],
+  ['a greatest create revision', { maxCreateRevision: 1 }, errors.rangeStreamFilter],
+])('refuses %s', async (_, request, status) => {
+  expect(await read(request)).toMatchObject({ end: status, sizes: [] });
+});
+
+it('takes ascending order by key, which is its own', async () => {
+  expect((await read({ sortOrder: Order.ASCEND })).keys).toEqual(all);
+});
+
+it('needs a leader unless it is serializable, and reads nothing for a client that has gone', async () => {
+  services.member.loseLeader();
+  expect((await read({})).end).toEqual(errors.noLeader);
+  expect((await read({ serializable: true })).keys).toEqual(all);
+  let caughtUp: (() => void) | undefined;
+  services.member.linearizableRead = (done) => (caughtUp = () => done(undefined));
+  const stream = open({});
+  await until(() => caughtUp !== undefined);
+  let reads = 0;
+  services.member.kv.rangeSliced = () => reads++;
+  stream.stream.cancel();
+  caughtUp?.();
+  expect(reads).toBe(0);
+  expect(services.member.listeners).toBe(0);
+});
+
+it.each([Target.KEY, Target.VALUE])('ends when roles changed on the way, sorted by %s', async (sortTarget) => {
+  const info = { username: 'ann', revision: 1 };
+  const auth = { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }) };
+  start(30_000, { auth });
+  const stream = open({ sortTarget });
+  stream.stream.pause();
+  await services.put('a');
+  auth.revision++;
+  stream.stream.resume();
+  await until(() => stream.end !== undefined);
+  expect(stream.end).toEqual(errors.authOldRevision);
+});
+
+describe('many at once', () => {
+  const brief = (kvs: readonly KeyValue[]): string[] => kvs.map(({ key, value }) => `${latin1(key)} ${latin1(value)}`);
+
+  /** Opens streams whose clients begin to read when all are open. */
+  async function together(requests: readonly Partial<RangeRequest>[], meanwhile = (): unknown => undefined) {
+    const streams = requests.map((request) => {
+      const stream = services.stream(KV.rangeStream);
+      stream.stream.pause();
+      stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+      return stream;
+    });
+    await services.put('a');
+    await meanwhile();
+    for (const { stream } of streams) stream.resume();
+    await until(() => streams.every((stream) => stream.end !== undefined));
+    return streams.map(({ got, end }) => ({ end, kvs: brief(got.flatMap((m) => m.rangeResponse!.kvs)) }));
+  }
+
+  it('read equal lists once, but for the chunk that each sends at once', async () => {
+    start(10_000);
+    const { kvs } = await read({});
+    const { backend } = services.member;
+    const read0 = backend.read.bind(backend);
+    let reads = 0;
+    backend.read = (version) => (reads++, read0(version));
+    for (const answer of await together([{}, {}, {}, {}])) expect(answer.kvs).toEqual(brief(kvs));
+    expect(reads).toBe(10 + keys);
+  });
+
+  it('get what each has asked for', async () => {
+    start(10_000);
+    const kinds = [{}, { revision: 2 }, { keysOnly: true }, { limit: 12 }, { limit: -1 }, { countOnly: true }, { key: utf8('k02') }];
+    const requests = [...kinds, { rangeEnd: utf8('k23') }].flatMap((request) => [request, request, request]);
+    const alone = [];
+    for (const request of requests) alone.push(brief((await read(request)).kvs));
+    expect((await together(requests)).map((answer) => answer.kvs)).toEqual(alone);
+  });
+
+  it('all end when their revision is compacted', async () => {
+    start(10_000);
+    const answers = await together([{ revision: 2 }, { revision: 2 }, { revision: 2 }], () =>
+      services.member.kv.compact(3, () => undefined),
+    );
+    expect(answers.map((answer) => answer.end)).toEqual([errors.compacted, errors.compacted, errors.compacted]);
+  });
+});
+
+describe('when a snapshot replaces the store on the way', () => {
+  /** The content of the member's store at another place: there were other rows before, which are compacted. */
+  function received(): ModelBackend {
+    const { backend } = services.member;
+    const next = new ModelBackend();
+    const gone = { key: utf8('gone'), kv: utf8('gone'), lease: 0n };
+    next.append({ main: 1, sub: 0, tombstone: true, ...gone });
+    const rows = backend.scan(0, Infinity);
+    for (let row = rows.next(); row !== undefined; row = rows.next())
+      next.append({ ...row, key: rowKey(row.value), kv: row.value, lease: 0n });
+    rows.close();
+    next.kill(gone.key, { main: 1, sub: 0 });
+    return next;
+  }
+
+  it.each([Target.KEY, Target.VALUE])('it goes on there, sorted by %s', async (sortTarget) => {
+    start(30_000);
+    const stream = open({ sortTarget, revision: 2 });
+    stream.stream.pause();
+    await services.put('k01', 'written since');
+    const sent = stream.got.length;
+    services.member.kv.restore(received());
+    stream.stream.resume();
+    await until(() => stream.end !== undefined);
+    expect(stream.end?.code).toBe(0);
+    const chunks = (stream.got as unknown as { rangeResponse: { kvs: { key: Uint8Array; value: Uint8Array }[] } }[]).map(
+      (m) => m.rangeResponse.kvs,
+    );
+    expect(chunks.length).toBeGreaterThan(sent + 1);
+    expect(chunks.flat().map((kv) => `${latin1(kv.key)} ${Number(latin1(kv.value))}`)).toEqual(all.map((key, i) => `${key} ${i}`));
+  });
+
+  it('it ends when its revision is compacted there', async () => {
+    start(30_000);
+    const stream = open({ revision: 2 });
+    stream.stream.pause();
+    await services.put('k01', 'written since');
+    const next = received();
+    next.put('meta', utf8('finishedCompactRev'), revisionKey(4, 0));
+    next.put('meta', utf8('scheduledCompactRev'), revisionKey(4, 0));
+    services.member.kv.restore(next);
+    stream.stream.resume();
+    await until(() => stream.end !== undefined);
+    expect(stream.end).toEqual(errors.compacted);
+  });
+});
+
+it('a damaged row ends the stream with its name, and nothing else', async () => {
+  const { kv, backend } = services.member;
+  const damage = new CorruptError({ path: 'log', offset: 7, what: 'a row with a wrong checksum' });
+  const read0 = backend.read.bind(backend);
+  backend.read = (version) => {
+    if (version.sub === 3) throw damage;
+    return read0(version);
+  };
+  const met: unknown[] = [];
+  Object.assign(kv, { damaged: (error: unknown) => met.push(error) });
+  expect((await read({})).end).toEqual(errors.damagedRow);
+  expect([met, services.errors]).toEqual([[damage], []]);
+});

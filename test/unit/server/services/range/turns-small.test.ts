@@ -1,0 +1,59 @@
+// Which reads wait for their turn: ranges that may be of any size, not those of a few hundred keys, nor single keys in transactions.
+import { expect, it } from 'vitest';
+import { RangeRequest, TxnRequest } from '../../../../../src/api/gen/etcdserverpb.ts';
+import { KV } from '../../../../../src/api/gen/methods.ts';
+import { utf8 } from '../../../../../src/base/bytes.ts';
+import type { UnaryCall } from '../../../../../src/wire/call.ts';
+import { Services, until } from '../lone-member.ts';
+
+/** A client connection as the services see it. */
+interface Connection {
+  largeReads: number;
+  congested: boolean;
+}
+
+function ask(services: Services, path: string, request: object, connection: Connection): { answered: boolean } {
+  const outcome = { answered: false };
+  const call = {
+    metadata: new Map(),
+    peer: { address: 'test', commonName: undefined, viaGateway: false },
+    request,
+    requestBytes: new Uint8Array(0),
+    cancelled: false,
+    connectionLoad: connection,
+    get congested(): boolean {
+      return connection.congested;
+    },
+    replyEncoded: () => (outcome.answered = true),
+  };
+  services.table.unary.get(path)?.handler(call as unknown as UnaryCall<unknown, unknown>);
+  return outcome;
+}
+
+it('a range of up to five hundred keys passes larger ones', async () => {
+  const services = new Services();
+  const busy = { largeReads: 2, congested: false };
+  const range = (limit: number): { answered: boolean } =>
+    ask(services, KV.range.path, { ...RangeRequest.create(), key: utf8('a'), rangeEnd: utf8('b'), serializable: true, limit }, busy);
+  const [large, small] = [range(501), range(500)];
+  await until(() => small.answered);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect([large.answered, busy.largeReads]).toEqual([false, 2]);
+  busy.largeReads = 0;
+  await until(() => large.answered);
+});
+
+it('a transaction waits for its ranges, in whichever branch, and not for single keys', async () => {
+  const services = new Services();
+  const slow = { largeReads: 0, congested: true };
+  const txn = (rangeEnd: string, branch: 'success' | 'failure'): { answered: boolean } => {
+    const ops = [{ requestRange: { key: utf8('a'), rangeEnd: utf8(rangeEnd), serializable: true } }];
+    return ask(services, KV.txn.path, TxnRequest.decode(TxnRequest.encode({ [branch]: ops })), slow);
+  };
+  const ranges = [txn('b', 'success'), txn('b', 'failure')];
+  const single = [txn('', 'success'), txn('', 'failure')];
+  await new Promise((resolve) => setImmediate(resolve));
+  expect([...ranges, ...single].map((call) => call.answered)).toEqual([false, false, true, true]);
+  slow.congested = false;
+  await until(() => ranges.every((call) => call.answered));
+});

@@ -1,0 +1,37 @@
+// Reflection towards a client that does not read: it is asked nothing more until it does.
+import { expect, it } from 'vitest';
+import { ServerReflection, ServerReflectionRequest } from '../../../../src/api/gen/grpc-reflection.ts';
+import type { Status } from '../../../../src/api/status.ts';
+import { registerReflection } from '../../../../src/server/services/reflection.ts';
+import { HandlerTable } from '../../../../src/wire/call.ts';
+
+it('stops reading requests while answers wait, and ends when all were asked', () => {
+  const table = new HandlerTable();
+  registerReflection(table);
+  const said: unknown[] = [];
+  const call = {
+    room: true,
+    onMessage: undefined as ((m: ServerReflectionRequest) => void) | undefined,
+    onDrain: undefined as (() => void) | undefined,
+    onHalfClose: undefined as (() => void) | undefined,
+    send(answer: { listServicesResponse: { service: { name: string }[] } }): boolean {
+      said.push(answer.listServicesResponse.service.length);
+      return this.room;
+    },
+    pause: () => said.push('pause'),
+    resume: () => said.push('resume'),
+    end: () => said.push('end'),
+    fail: (status: Status) => said.push(status.code),
+  };
+  table.streams.get(ServerReflection.serverReflectionInfo.path)!.handler(call as never);
+  const list = { ...ServerReflectionRequest.create(), listServices: '' };
+  call.onMessage?.(list);
+  call.room = false;
+  call.onMessage?.(list);
+  call.onDrain?.();
+  call.onHalfClose?.();
+  // Both versions of reflection itself are all that is served here.
+  expect(said).toEqual([2, 2, 'pause', 'resume', 'end']);
+  call.onMessage?.(ServerReflectionRequest.create());
+  expect(said.at(-1)).toBe(3);
+});

@@ -1,0 +1,38 @@
+// What a member serves, as a whole.
+import { expect, it } from 'vitest';
+import type { RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
+import { KV, methods } from '../../../../src/api/gen/methods.ts';
+import type { Init } from '../../../../src/api/proto-io.ts';
+import { must } from '../../../../src/base/invariant.ts';
+import { Services } from './lone-member.ts';
+
+it('every method of the protos is served, as the kind of call that it is', () => {
+  const { table } = new Services();
+  for (const m of methods) {
+    const isStream = m.requestStream || m.responseStream;
+    expect([m.path, table.unary.has(m.path), table.streams.has(m.path)]).toEqual([m.path, !isStream, isStream]);
+  }
+});
+
+it('answers that may be large wait where much output does, those that cannot do not', () => {
+  const { table } = new Services();
+  const large = [...table.unary.values()].filter((e) => e.short !== true).map((e) => e.method.name);
+  const read = ['Range', 'DeleteRange', 'Txn', 'LeaseLeases', 'LeaseTimeToLive', 'UserList', 'RoleList', 'UserGet', 'RoleGet'];
+  expect(large.filter((name) => name !== 'List' && name !== 'Check').sort()).toEqual(read.sort());
+});
+
+it('a transaction whose answer contains no keys does not wait either', () => {
+  const { short } = must(new Services().table.unary.get(KV.txn.path), 'there are transactions');
+  const isShort = (...success: Init<RequestOp>[]): unknown =>
+    typeof short === 'function' && short(KV.txn.request.decode(KV.txn.request.encode({ success })) as never);
+  const key = Buffer.from('k');
+  const [put, remove] = [{ requestPut: { key } }, { requestDeleteRange: { key } }];
+  expect([isShort(), isShort(put, remove), isShort(put, { requestTxn: { failure: [put] } })]).toEqual([true, true, true]);
+  for (const op of [
+    { requestRange: { key } },
+    { requestPut: { key, prevKv: true } },
+    { requestDeleteRange: { key, prevKv: true } },
+    { requestTxn: { failure: [{ requestRange: { key } }] } },
+  ])
+    expect(isShort(put, op)).toBe(false);
+});

@@ -1,0 +1,43 @@
+// What calls note for the log of slow ones: rows, and when the member had caught up and was done with the work.
+import { beforeEach, expect, it } from 'vitest';
+import { KV } from '../../../../src/api/gen/methods.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { InProcessChannel } from '../../../../src/wire/in-process.ts';
+import type { HandledCall } from '../../../../src/wire/observer.ts';
+import { Services } from './lone-member.ts';
+
+let channel: InProcessChannel;
+let handled: HandledCall[];
+beforeEach(() => {
+  const { member, table } = new Services();
+  const txn = member.kv.write();
+  for (let i = 0; i < 1100; i++) txn.put(utf8(`k${String(i).padStart(4, '0')}`), utf8('v'), 0n);
+  txn.end();
+  handled = [];
+  const observer = { started() {}, received() {}, sent() {}, handled: (call: HandledCall) => void handled.push(call) };
+  channel = new InProcessChannel({ table, clock: member.clock, observer: { method: () => observer } as never });
+});
+
+const all = { key: utf8('k'), rangeEnd: utf8('l') };
+
+it.each([
+  ['a range', all, 1100, true],
+  ['with a limit', { ...all, limit: 1050 }, 1050, true],
+  ['a short one', { ...all, limit: 10 }, 10, false],
+  ['sorted', { ...all, sortOrder: 2 }, 1100, true],
+  ['sorted, with a limit', { ...all, sortOrder: 2, limit: 10 }, 10, true],
+])('%s', async (_, request, rows, timed) => {
+  await channel.unary(KV.range, request);
+  const [call] = handled;
+  expect([call?.rows, call?.rowsInAll]).toEqual([rows, 1100]);
+  expect([call?.agreedMs !== undefined, call?.workedMs !== undefined]).toEqual([true, timed]);
+});
+
+it('a serializable range agrees with nobody, and a compaction is done when it is applied', async () => {
+  await channel.unary(KV.range, { ...all, serializable: true });
+  await channel.unary(KV.compact, { revision: 2 });
+  expect(handled.map((call) => [call.agreedMs !== undefined, call.workedMs !== undefined])).toEqual([
+    [false, true],
+    [false, true],
+  ]);
+});

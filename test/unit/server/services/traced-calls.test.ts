@@ -1,0 +1,83 @@
+// Traced calls: which pieces of work services tell of, and that each of them ends.
+import { expect, it } from 'vitest';
+import { KV, Lease, Watch } from '../../../../src/api/gen/methods.ts';
+import type { CallSpan, Span } from '../../../../src/base/trace.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { InProcessChannel } from '../../../../src/wire/in-process.ts';
+import { Services, until } from './lone-member.ts';
+
+class Recorded implements CallSpan {
+  readonly name: string;
+  readonly parts: Recorded[] = [];
+  work: Span | undefined;
+  ended = false;
+  constructor(name: string) {
+    this.name = name;
+  }
+  child(name: string): Recorded {
+    const part = new Recorded(name);
+    this.parts.push(part);
+    return part;
+  }
+  event(): void {}
+  end(): void {
+    this.ended = true;
+  }
+  finish(): void {}
+  /** `name(parts)`; those that have ended with a full stop. */
+  toString(): string {
+    return `${this.name}${this.ended ? '.' : ''}${this.parts.length === 0 ? '' : `(${this.parts.join(' ')})`}`;
+  }
+}
+
+function traced() {
+  const services = new Services();
+  const { member, table } = services;
+  const calls: Recorded[] = [];
+  const proposed: string[] = [];
+  const tracer = { call: () => (calls.push(new Recorded('call')), calls.at(-1)) };
+  for (const name of ['propose', 'proposeEncoded'] as const) {
+    const propose = member[name].bind(member) as (...args: unknown[]) => void;
+    member[name] = (...args: unknown[]) => {
+      for (const a of args) if (typeof a === 'object' && a !== null && 'complete' in a) proposed.push(String((a as { span?: Span }).span));
+      propose(...args);
+    };
+  }
+  return { member, channel: new InProcessChannel({ table, clock: member.clock, tracer }), calls, proposed };
+}
+
+const key = utf8('k');
+
+it('what goes through the log is told of under the work of its call', async () => {
+  const { channel, proposed } = traced();
+  await channel.unary(KV.put, { key });
+  await channel.unary(KV.deleteRange, { key });
+  await channel.unary(KV.compact, { revision: 2 });
+  await channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
+  expect(proposed).toEqual(['put', 'delete_range', 'compact', 'lease_grant']);
+});
+
+it('a read tells how long it waits for the read index', async () => {
+  const { channel, calls } = traced();
+  await channel.unary(KV.range, { key });
+  await channel.unary(KV.range, { key, serializable: true });
+  expect(calls.map(String)).toEqual(['call(range(read index.))', 'call(range)']);
+});
+
+it('streams tell of each thing that they are asked for', async () => {
+  const { channel, calls, member } = traced();
+  member.lessor.grant(5n, 60);
+  let answers = 0;
+  for (const [method, request] of [
+    [Lease.leaseKeepAlive, { ID: 5n }],
+    [Watch.watch, { createRequest: { key } }],
+    [KV.rangeStream, { key }],
+  ] as const) {
+    const stream = channel.stream(method as typeof Watch.watch);
+    stream.onMessage = () => answers++;
+    stream.send(request as never);
+    await until(() => answers === calls.length);
+    stream.cancel();
+  }
+  expect(calls.map(String)).toEqual(['call(lease_renew.)', expect.stringMatching(/^call\(watch/), 'call(range_streaming)']);
+});

@@ -1,0 +1,47 @@
+// How events are encoded: what is remembered for the next watcher, and how long a step of very many events takes.
+import { describe, expect, it } from 'vitest';
+import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
+import { EventEncoder, longMessages } from '../../../../src/server/services/watch-encoder.ts';
+
+const event = (kvBytes: number): WatchEvent => ({ type: 'put', kv: new Uint8Array(kvBytes), modRev: 1, prevKv: undefined });
+const events = (count: number, kvBytes: number): WatchEvent[] => Array.from({ length: count }, () => event(kvBytes));
+
+describe('an encoder remembers', () => {
+  it('the last sixty-four events', () => {
+    const encoder = new EventEncoder();
+    const all = events(65, 10);
+    const first = all.slice(0, 64).map((e) => encoder.encode(e));
+    expect(all.slice(0, 64).every((e, i) => encoder.encode(e) === first[i])).toBe(true);
+    const last = encoder.encode(all[64] as WatchEvent);
+    expect(encoder.encode(all[64] as WatchEvent)).toBe(last);
+    expect(encoder.encode(all[1] as WatchEvent)).toBe(first[1]);
+    expect(encoder.encode(all[0] as WatchEvent)).not.toBe(first[0]);
+  });
+
+  it('a large event, and events that come together, for all watchers that get them', () => {
+    const encoder = new EventEncoder();
+    const large = event(20_000);
+    expect(encoder.encode(large)).toBe(encoder.encode(large));
+    const many = events(100, 1000);
+    // Some watchers want one event less. Their messages wait in memory at the same time.
+    const lists = [many, many.slice(1), many, many.slice(1)];
+    const sent = lists.map((list) => encoder.messages(new Uint8Array(0), 0, list, 0)[0]?.slice(2) ?? []);
+    expect(sent.map((parts) => parts.length)).toEqual([100, 99, 100, 99]);
+    expect(new Set(sent.flat()).size).toBe(100);
+  });
+});
+
+it.each<[string, WatchEvent[], steps: number, parts: number]>([
+  // Encoded 256 at a time, then put together 256 at a time.
+  ['small ones', events(1000, 10), 3 + 4, 4],
+  ['two whole steps of them', events(512, 10), 2 + 2, 2],
+  ['as large as is put together', events(4, 1018), 1, 1],
+  ['larger ones, which go as they are', events(4, 1019), 1, 4],
+  ['huge ones, of which four are a step', events(16, 65_528), 4 + 1, 16],
+])('very many events take short steps: %s', (_, list, steps, parts) => {
+  let [taken, made] = [0, 0];
+  const work = longMessages(new Uint8Array(3), 3, list, 0, (messages) => (made = messages[0]?.length ?? 0));
+  while (work.next().done !== true) taken++;
+  // Header and id stand in front.
+  expect([taken, made]).toEqual([steps, 2 + parts]);
+});

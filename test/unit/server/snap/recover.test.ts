@@ -1,0 +1,45 @@
+import { expect, it } from 'vitest';
+import { openRecovered } from '../../../../src/server/snap/recover.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { WAL } from '../../../../src/server/wal/wal.ts';
+import { closed, confState, entries, machine, metadata, putFile, saved, state } from '../wal/harness.ts';
+
+const dir = '/data/member/snap';
+
+it.each<[string, (s: Snapshotter) => void, number]>([
+  ['all that it knows', () => undefined, 5],
+  ['one that it does not know', (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 7, term: 1, confState } }), 5],
+  ['one of another history', (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 5, term: 2, confState } }), 5],
+  ['one above its commit index', (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 9, term: 1, confState } }), 5],
+])('a log is opened behind the newest snapshot that it knows, beside %s', async (_name, add, expected) => {
+  const m = machine();
+  const wal = WAL.create(m.options, metadata);
+  const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
+  await saved(m, wal, entries(1, 8), state(1, 8));
+  for (const index of [3, 5]) {
+    snapshotter.saveSync({ data: Buffer.from('m'), metadata: { index, term: 1, confState } });
+    wal.saveSnapshot({ index, term: 1, confState }, () => undefined);
+  }
+  wal.saveSnapshot({ index: 9, term: 1, confState }, () => undefined);
+  await closed(m, wal);
+  add(snapshotter);
+  const opened = openRecovered(m.options, snapshotter);
+  expect([opened.snapshot?.metadata?.index, opened.entries[0]?.Index]).toEqual([expected, expected + 1]);
+  expect(m.warnings).toHaveLength(snapshotter.names().length - 2);
+  // That one stays whatever is purged; older ones may go.
+  expect(snapshotter.purge(1)).toEqual(['0000000000000001-0000000000000003.snap']);
+  await closed(m, opened.wal);
+});
+
+it('a log without a snapshot is opened from its beginning, and an error of another kind is told', async () => {
+  const m = machine();
+  const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
+  const wal = WAL.create(m.options, metadata);
+  await saved(m, wal, entries(1, 3), state(1, 3));
+  expect(() => openRecovered(m.options, snapshotter)).toThrow('another process holds the segment');
+  await closed(m, wal);
+  putFile(m, `${dir}/0000000000000001-0000000000000002.snap`, Buffer.alloc(0));
+  const opened = openRecovered(m.options, snapshotter);
+  expect([opened.snapshot, opened.entries.length]).toEqual([undefined, 3]);
+  await closed(m, opened.wal);
+});

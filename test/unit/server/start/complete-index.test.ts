@@ -1,0 +1,83 @@
+// Which received stores need the thread that completes an index: a copy of a store, made while it goes on, as a leader sends it.
+import { expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { completeIndex } from '../../../../src/server/start/complete-index.ts';
+import { CorruptError } from '../../../../src/store/backend.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { kvBytes, ManualClock, open, settle } from '../../store/revlog/harness.ts';
+
+const key = (i: number): Buffer => Buffer.from(`key/${String(i).padStart(6, '0')}`);
+const valueBytes = 1000;
+
+async function put(clock: ManualClock, backend: LogBackend, from: number, to: number): Promise<void> {
+  for (let i = from; i < to; i++) {
+    const kv = kvBytes(key(i), i + 2, Buffer.alloc(valueBytes, i), 0n);
+    backend.append({ main: i + 2, sub: 0, tombstone: false, key: key(i), kv, lease: 0n });
+    backend.setConsistentIndex(i + 1, 1);
+    if (i % 100 === 99) await settle(clock, new Promise<void>((done) => backend.commit(done)));
+  }
+}
+
+/** What happens to a file on its way. */
+type Change = (name: string, content: Buffer) => void;
+
+/** A received store: `indexed` rows are in its index, `rest` rows only in its log. */
+async function received(indexed: number, rest: number, change?: Change): Promise<{ clock: ManualClock; disk: MemoryDisk }> {
+  const clock = new ManualClock();
+  const disk = new MemoryDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  disk.mkdir('/received', 0o700);
+  const backend = open(disk, clock, { segmentBytes: 64 << 20, checkpointBytes: 64 << 20, verify: false });
+  await put(clock, backend, 0, indexed);
+  // Makes a checkpoint when much is not in the index yet.
+  const first = await settle(
+    clock,
+    backend.files(() => undefined),
+  );
+  await put(clock, backend, indexed, indexed + rest);
+  await settle(clock, new Promise<void>((done) => backend.commit(done)));
+  for (const name of disk.list('/data/snap/db')) {
+    const from = disk.open(`/data/snap/db/${name}`, { write: false });
+    const content = Buffer.alloc(from.size());
+    from.read(content, 0);
+    from.close();
+    change?.(name, content);
+    const to = disk.open(`/received/${name}`, { write: true, create: true });
+    to.write(content, 0);
+    to.close();
+  }
+  first.release();
+  backend.abandon();
+  return { clock, disk };
+}
+
+const losesIndex: Change = (name, content) => {
+  if (name === 'index.ckpt') content.fill(0);
+};
+const damagesPage: Change = (name, content) => {
+  if (name.endsWith('.pages')) content.fill(1, 100, 200);
+};
+
+it.each([
+  ['has its index: the member adds the last rows itself', 3000, 100, undefined, false],
+  ['has an index without most of its rows', 3000, 3000, undefined, true],
+  ['has no index', 3000, 100, losesIndex, true],
+  ['has an index with a damaged page', 3000, 100, damagesPage, true],
+] as const)('a store that %s', async (_, indexed, rest, change, needsThread) => {
+  const { clock, disk } = await received(indexed, rest, change);
+  const built: string[] = [];
+  const buildIndex = (dir: string): Promise<void> => {
+    built.push(dir);
+    return Promise.reject(new CorruptError({ path: dir, offset: 0, what: 'no thread in this test' }));
+  };
+  const completed = completeIndex('/received', { disk, clock, log: silentLog, buildIndex });
+  if (needsThread) await expect(settle(clock, completed)).rejects.toThrow('no thread');
+  else await settle(clock, completed);
+  expect(built).toEqual(needsThread ? ['/received'] : []);
+  if (needsThread) return;
+  const store = open(disk, clock, { dir: '/received' });
+  expect([store.latest(key(0))?.main, store.latest(key(indexed + rest - 1))?.main]).toEqual([2, indexed + rest + 1]);
+  expect(store.consistentIndex).toBe(indexed + rest);
+  store.abandon();
+});

@@ -1,0 +1,212 @@
+// The store in use: what a start demands of it, and what happens to those who read it when another takes its place.
+import { describe, expect, it } from 'vitest';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import type { Snapshot, SnapshotMetadata } from '../../../../src/raft/types.ts';
+import type { DataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
+import type { ServerOptions } from '../../../../src/server/server.ts';
+import { CurrentStore, type StoreReaders } from '../../../../src/server/start/current-store.ts';
+import type { Backend, BucketName } from '../../../../src/store/backend.ts';
+import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { clock, configOf } from '../bootstrap/harness.ts';
+import { until } from '../consensus/cluster.ts';
+import { sample, store as write, load } from '../offline/harness.ts';
+import { fileOf } from '../../store/bbolt/harness.ts';
+
+const snapDir = 'data/member/snap';
+const paths: DataPaths = { dataDir: 'data', memberDir: 'data/member', snapDir, backendDir: `${snapDir}/db`, walDir: 'data/member/wal' };
+
+function newDisk(): MemoryDisk {
+  const disk = new MemoryDisk(clock);
+  disk.mkdir(snapDir, 0o700);
+  return disk;
+}
+
+function openOn(disk: MemoryDisk, more: Partial<ServerOptions> = {}, onFatal: (error: Error) => void = () => {}): CurrentStore {
+  const server = { config: configOf(), disk, clock, log: silentLog, ...more } as ServerOptions;
+  return new CurrentStore({ server, paths, metrics: new ServerMetrics('basic', clock), onFatal });
+}
+
+describe('--bootstrap-defrag-threshold-megabytes', () => {
+  const mib = 1024 * 1024;
+  it.each([
+    [0, 100 * mib, 0],
+    [1, mib - 1, 0],
+    [1, mib, 1],
+    [2, 2 * mib - 1, 0],
+    [2, 2 * mib, 1],
+  ])('%i: of %i bytes that could be freed a start frees them %i times', async (megabytes, freeable, times) => {
+    const store = openOn(newDisk(), { config: configOf([`--bootstrap-defrag-threshold-megabytes=${megabytes}`]) });
+    let done = 0;
+    const inUse = 10 * mib;
+    Object.defineProperties(store.backend, {
+      sizeBytes: { value: inUse + freeable },
+      sizeInUseBytes: { value: inUse },
+      defragment: { value: () => Promise.resolve(void done++) },
+    });
+    await store.maybeDefragment();
+    expect(done).toBe(times);
+    store.backend.abandon();
+  });
+});
+
+describe('a close', () => {
+  it.each([
+    [true, false],
+    [false, true],
+    [undefined, true],
+  ])('with databaseFile %j leaves a directory: %j', async (databaseFile, isDirectory) => {
+    const disk = newDisk();
+    await openOn(disk, { databaseFile }).close();
+    expect(disk.stat(paths.backendDir)?.isDirectory).toBe(isDirectory);
+  });
+});
+
+describe('a store with a damaged place in it', () => {
+  /** Its index is lost too: so the log is read, and the damage met. */
+  async function damaged(bucket: BucketName, members: number): Promise<MemoryDisk> {
+    const disk = newDisk();
+    const backend = openBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir: paths.backendDir });
+    const commit = (): Promise<void> => new Promise((resolve) => backend.commit(resolve));
+    for (let id = 1; id <= members; id++)
+      backend.put('members', utf8(String(id)), utf8(`{"id":${id},"name":"m","peerURLs":["http://m:1"]}`));
+    backend.setConsistentIndex(1, 1);
+    await commit();
+    backend.put(bucket, utf8('damaged entry'), utf8('value'));
+    backend.setConsistentIndex(2, 1);
+    await commit();
+    for (let i = 3; i < 20; i++) {
+      backend.put('lease', utf8(`later ${i}`), utf8('x'.repeat(100)));
+      backend.setConsistentIndex(i, 1);
+      await commit();
+    }
+    await backend.close();
+    for (const name of disk.list(paths.backendDir)) {
+      const path = `${paths.backendDir}/${name}`;
+      if (name.startsWith('index')) disk.unlink(path);
+      if (!name.endsWith('.seg')) continue;
+      const bytes = load(disk, path);
+      const at = bytes.indexOf('damaged entry');
+      if (at < 0) continue;
+      bytes[at] = 0;
+      write(disk, path, bytes);
+    }
+    return disk;
+  }
+
+  it.each<[BucketName, number, string | undefined]>([
+    ['lease', 1, undefined],
+    // The others have what is lost here.
+    ['lease', 2, 'bytes that cannot be recognised'],
+    ['auth', 1, 'entries of auth, without which'],
+    ['authRoles', 1, 'entries of authRoles, without which'],
+    ['authUsers', 1, 'entries of authUsers, without which'],
+    ['members_removed', 1, 'entries of members_removed, without which'],
+  ])('an entry of %s, with %i members: %s', async (bucket, members, refusal) => {
+    const disk = await damaged(bucket, members);
+    if (refusal === undefined) {
+      const store = openOn(disk);
+      expect(store.damagedAtOpen).toHaveLength(1);
+      await store.close();
+      return;
+    }
+    // Nothing was written: the next start finds the same.
+    for (let start = 0; start < 2; start++) expect(() => openOn(disk)).toThrow(refusal);
+  });
+});
+
+describe('a received snapshot', () => {
+  const confState = { voters: [2748n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+  const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { index: 900, term: 7, confState } };
+
+  it('leaves the store alone when the member stops first', async () => {
+    const received = await fileOf(sample);
+    for (let turns = 0; turns < 4; turns++) {
+      const disk = newDisk();
+      write(disk, `${snapDir}/0000000000000384.snap.db`, received);
+      const store = openOn(disk);
+      // Its log is longer than that of the received store.
+      for (let i = 1; i <= 20; i++) store.backend.put('lease', utf8(`lease ${i}`), utf8('x'.repeat(1000)));
+      store.backend.setConsistentIndex(20, 1);
+      void store.swap(snapshot.metadata as SnapshotMetadata);
+      for (let i = 0; i < turns; i++) await new Promise((resolve) => setImmediate(resolve));
+      const isFormer = store.backend.consistentIndex === 20;
+      await store.close();
+      for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+      const warnings: string[] = [];
+      const next = openOn(disk, { log: { ...silentLog, warn: (message) => void warnings.push(message) } });
+      expect([next.backend.consistentIndex, warnings]).toEqual([isFormer ? 20 : 900, []]);
+      next.backend.abandon();
+    }
+  });
+
+  it('puts its database in the store’s place; all read it anew before anything more is applied', async () => {
+    const disk = newDisk();
+    write(disk, `${snapDir}/0000000000000384.snap.db`, await fileOf(sample));
+    const store = openOn(disk);
+    const former = store.backend;
+    const read: string[] = [];
+    const waiting: (() => void)[] = [];
+    let given: Backend | undefined;
+    const at = (what: string) => (): void => void read.push(`${what} of ${store.slot.current === former ? 'the former' : 'the new'}`);
+    const watchers = { owesEvents: true };
+    const readers: StoreReaders = {
+      lessor: { restore: (done) => (at('leases')(), waiting.push(done ?? (() => {}))) },
+      kv: {
+        restore: (backend, done) => (at(`${backend === former ? 'former' : 'new'} keys`)(), waiting.push(done ?? (() => {}))),
+        watchers,
+      },
+      alarms: { restore: at('alarms') },
+      auth: { restore: at('users') },
+      cluster: { restore: at('members') },
+      member: { swapBackend: (backend) => void (given = backend) },
+    };
+    let next: Backend | undefined;
+    store.install(snapshot, readers, (backend) => (next = backend));
+    // Watchers read events of the last change from the former store.
+    for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+    expect([read, disk.stat(`${snapDir}/0000000000000384.snap.db`) !== undefined]).toEqual([[], true]);
+    watchers.owesEvents = false;
+    await until('the swap', () => given !== undefined);
+    expect(read.sort()).toEqual(['alarms', 'leases', 'members', 'new keys', 'users'].map((what) => `${what} of the new`));
+    const turns = async (): Promise<void> => {
+      for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+    };
+    // Leases and watchers take their time, each.
+    expect(waiting).toHaveLength(2);
+    for (const done of waiting) {
+      await turns();
+      expect(next).toBeUndefined();
+      done();
+    }
+    await until('the end', () => next !== undefined);
+    expect(next).toBe(store.backend);
+    expect(given).toBe(next);
+    expect(next).not.toBe(former);
+    expect((next as LogBackend).consistentIndex).toBe(900);
+    await store.close();
+  });
+
+  it('without its database ends the member', async () => {
+    const fatal: Error[] = [];
+    const store = openOn(newDisk(), {}, (error) => fatal.push(error));
+    const never = (): never => {
+      throw new Error('nothing is read');
+    };
+    const readers = { restore: never };
+    const all: StoreReaders = {
+      lessor: readers,
+      kv: { restore: never, watchers: { owesEvents: false } },
+      alarms: readers,
+      auth: readers,
+      cluster: readers,
+      member: { swapBackend: never },
+    };
+    store.install(snapshot, all, never);
+    await until('the end to be told', () => fatal.length > 0);
+    expect(fatal).toMatchObject([{ code: 'ENOENT' }]);
+    store.backend.abandon();
+  });
+});

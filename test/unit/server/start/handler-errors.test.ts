@@ -1,0 +1,33 @@
+// Which mistakes in a request end the member: those that others share.
+import { expect, it } from 'vitest';
+import { DiskError } from '../../../../src/base/disk.ts';
+import { InvariantError, invariant } from '../../../../src/base/invariant.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { handlerErrors } from '../../../../src/server/start/handler-errors.ts';
+import { CorruptError } from '../../../../src/store/backend.ts';
+
+const broken = (): unknown => {
+  try {
+    invariant(false, 'two and two are four');
+  } catch (error) {
+    return error;
+  }
+};
+
+it('the disk, stored bytes and invariants are shared; a mistake with one request is not', () => {
+  const [fatal, logged]: unknown[][] = [[], []];
+  const log = {
+    ...silentLog,
+    error: (_message: string, fields?: Readonly<Record<string, unknown>>) => void logged?.push(fields?.['error']),
+  };
+  const tell = handlerErrors(log, (error) => fatal?.push(error));
+  const shared = [
+    new DiskError({ code: 'EIO', op: 'read', path: 'f' }),
+    new CorruptError({ path: 'f', offset: 0, what: 'checksum' }),
+    broken(),
+  ];
+  expect(shared[2]).toBeInstanceOf(InvariantError);
+  const own = [new TypeError('x is undefined'), 'a text'];
+  for (const error of [...shared, ...own]) tell(error);
+  expect([fatal, logged]).toEqual([shared, own]);
+});

@@ -1,0 +1,53 @@
+// Which stores get their index before they are opened, and who hears of a long start.
+import { expect, it } from 'vitest';
+import type { Timer } from '../../../../src/base/clock.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { buildMissingIndex, largeLogBytes } from '../../../../src/server/start/missing-index.ts';
+import { checkpointName } from '../../../../src/store/revlog/checkpoint.ts';
+
+/** A disk with a log of so many bytes, and perhaps the beginning of a checkpoint. */
+function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {
+  const disk = new MemoryDisk({ defer: () => undefined });
+  disk.mkdir('/db', 0o700);
+  const file = disk.open('/db/000000001-000000001-0000.seg', { write: true, create: true });
+  file.write(Buffer.alloc(1), logBytes - 1);
+  file.close();
+  if (checkpoint !== undefined) {
+    const written = disk.open(`/db/${checkpointName}`, { write: true, create: true });
+    written.write(Buffer.from(checkpoint), 0);
+    written.close();
+  }
+  return disk;
+}
+
+it.each([
+  ['a large log without an index', diskWith(largeLogBytes + 1), true],
+  ['a large log whose index is of another layout', diskWith(largeLogBytes + 1, 'TSINDEX1 and more'), true],
+  ['a large log with its index', diskWith(largeLogBytes + 1, 'TSINDEX4 and more'), false],
+  ['a small log without an index', diskWith(largeLogBytes), false],
+  ['no store yet', new MemoryDisk({ defer: () => undefined }), false],
+])('%s', async (_, disk, isBuilt) => {
+  const built: string[] = [];
+  let told = 0;
+  let running = 0;
+  const clock = {
+    after(): Timer {
+      running++;
+      return { cancel: () => running-- };
+    },
+  };
+  await buildMissingIndex({
+    disk,
+    clock: clock as never,
+    log: silentLog,
+    dir: '/db',
+    buildIndex: (dir) => {
+      built.push(dir);
+      return Promise.reject(new Error('no thread left'));
+    },
+    onLongStart: () => told++,
+  });
+  expect(built).toEqual(isBuilt ? ['/db'] : []);
+  expect([told, running]).toEqual([isBuilt ? 1 : 0, 0]);
+});

@@ -1,0 +1,42 @@
+// What raft asks of the disk, put to the write-ahead log and the snapshot files.
+import { expect, it } from 'vitest';
+import { DiskError } from '../../../../src/base/disk.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import type { Snapshot } from '../../../../src/raft/types.ts';
+import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
+import { snapshotFiles } from '../../../../src/server/start/raft-files.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { clock } from '../bootstrap/harness.ts';
+import { until } from '../consensus/cluster.ts';
+
+const confState = { voters: [1n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { index: 5, term: 2, confState } };
+
+function filesOn(disk: MemoryDisk): { readonly save: () => void; readonly told: unknown[] } {
+  disk.mkdir('snap', 0o700);
+  const told: unknown[] = [];
+  const snapshotter = new Snapshotter({ disk, dir: 'snap', log: silentLog });
+  const files = snapshotFiles(snapshotter, new ServerMetrics('basic', clock), clock, (error) => told.push(error));
+  return { save: () => files.save(snapshot, () => told.push('done')), told };
+}
+
+it('a snapshot is done when its file is there', async () => {
+  const disk = new MemoryDisk(clock);
+  const { save, told } = filesOn(disk);
+  save();
+  expect(told).toEqual([]);
+  await until('the file', () => told.length > 0);
+  expect([told, disk.list('snap')]).toEqual([['done'], ['0000000000000002-0000000000000005.snap']]);
+});
+
+it('one that cannot be written ends the member, and is never done', async () => {
+  const disk = new FaultyDisk(clock);
+  const { save, told } = filesOn(disk);
+  disk.fault = (op) => (op === 'sync' ? 'EIO' : undefined);
+  save();
+  await until('the end to be told', () => told.length > 0);
+  for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
+  expect(told).toEqual([expect.any(DiskError)]);
+});

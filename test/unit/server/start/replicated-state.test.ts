@@ -1,0 +1,114 @@
+// What the flags and the cluster's version make of the replicated state: how short a lease may be, and which of its checkpoints are kept.
+import { afterEach, describe, expect, it } from 'vitest';
+import { Lease as LeaseCodec } from '../../../../src/api/gen/leasepb.ts';
+import { utf8 } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { PasswordWorker } from '../../../../src/host/password-worker.ts';
+import { RealRandom } from '../../../../src/host/real-random.ts';
+import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
+import { parseTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { memberJson } from '../../../../src/server/membership/member-json.ts';
+import { AwaitedRowError } from '../../../../src/server/mvcc/types.ts';
+import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
+import type { ServerOptions } from '../../../../src/server/server.ts';
+import { CurrentStore } from '../../../../src/server/start/current-store.ts';
+import { openState, type ReplicatedState } from '../../../../src/server/start/replicated-state.ts';
+import type { Undo } from '../../../../src/server/start/undo.ts';
+import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { CorruptError } from '../../../../src/store/backend.ts';
+import { configOf } from '../bootstrap/harness.ts';
+import { ManualClock } from '../../store/revlog/harness.ts';
+
+const undo: Undo = [];
+afterEach(async () => {
+  for (const step of undo.splice(0).reverse()) await step();
+});
+
+interface Opened {
+  readonly state: ReplicatedState;
+  readonly backend: LogBackend;
+  readonly clock: ManualClock;
+}
+
+function open(args: readonly string[] = [], fill: (backend: LogBackend) => void = () => undefined): Opened {
+  const clock = new ManualClock();
+  const disk = new MemoryDisk(clock);
+  const paths = dataPaths({ dataDir: 'data', walDir: '' });
+  disk.mkdir(paths.snapDir, 0o700);
+  const random = new RealRandom();
+  const readFile = (): never => {
+    throw new Error('no files');
+  };
+  const server = {
+    config: configOf(args),
+    disk,
+    clock,
+    log: silentLog,
+    hasher: new PasswordWorker(),
+    tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile }),
+  } as unknown as ServerOptions;
+  const store = new CurrentStore({ server, paths, metrics: new ServerMetrics('basic', clock), onFatal: () => undefined });
+  const { backend } = store;
+  undo.push(() => backend.abandon());
+  fill(backend);
+  return { state: openState({ server, store, backend, memberId: 1n, clusterId: 2n }, undo), backend, clock };
+}
+
+describe('leases', () => {
+  it.each([
+    [[], 2],
+    [['--heartbeat-interval=500', '--election-timeout=5000'], 8],
+  ])('with %j last %i seconds at least: one and a half elections', (args, ttl) => {
+    expect(open(args).state.lessor.grant(7n, 1).lease?.ttl).toBe(ttl);
+  });
+
+  const gates = (...names: readonly string[]): string[] => [`--feature-gates=${names.map((name) => `${name}=true`).join(',')}`];
+  it.each<[string | undefined, string[], number]>([
+    [undefined, [], 0],
+    ['3.5.0', [], 0],
+    ['3.6.0', [], 40],
+    ['3.7.0', [], 40],
+    [undefined, gates('LeaseCheckpoint'), 0],
+    [undefined, gates('LeaseCheckpoint', 'LeaseCheckpointPersist'), 40],
+  ])('in a cluster at %s with %j keep their checkpoints: %i', (version, args, kept) => {
+    const { state, backend } = open(args, (b) => {
+      if (version !== undefined) b.put('cluster', utf8('clusterVersion'), utf8(version));
+    });
+    state.lessor.grant(7n, 100);
+    state.lessor.checkpoint(7n, 40);
+    expect(backend.entries('lease').map(([, value]) => LeaseCodec.decode(value).RemainingTTL)).toEqual([kept]);
+  });
+
+  it('have a checkpoint every five minutes, when it is asked for', () => {
+    for (const [args, due] of [
+      [[], []],
+      [gates('LeaseCheckpoint'), [{ id: 7n, remainingTtl: 700 }]],
+    ] as const) {
+      const { state, clock } = open(args);
+      state.lessor.promote(0);
+      state.lessor.grant(7n, 1000);
+      clock.now += 299_999;
+      expect(state.lessor.checkpointsDue(10)).toEqual([]);
+      clock.now += 1;
+      expect(state.lessor.checkpointsDue(10)).toEqual(due);
+    }
+  });
+});
+
+it('a member alone goes on without a damaged row; one with others must not go on without one that is needed', () => {
+  const error = new CorruptError({ path: '/db', offset: 1, what: 'x' });
+  const withMembers = (...ids: readonly bigint[]): ReplicatedState =>
+    open([], (b) => {
+      for (const id of ids)
+        b.put('members', utf8(id.toString(16)), utf8(memberJson({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })));
+    }).state;
+  const [alone, member] = [withMembers(1n).damagedRows, withMembers(1n, 3n).damagedRows];
+  expect([alone.met(error), alone.met(error, true)]).toEqual([false, false]);
+  const known = new CorruptError({ path: '/db', offset: 1, what: 'x', revision: { main: 5, sub: 0 } });
+  for (const met of [error, known]) {
+    expect(member.met(met)).toBe(true);
+    expect(() => member.met(met, true)).toThrow(AwaitedRowError);
+  }
+});

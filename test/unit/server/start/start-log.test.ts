@@ -1,0 +1,104 @@
+// What a member says of itself when it starts. Tools read these fields, and none may have a secret.
+import { describe, expect, it } from 'vitest';
+import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
+import type { ServerOptions } from '../../../../src/server/server.ts';
+import { logQuota, logServing, logStart } from '../../../../src/server/start/start-log.ts';
+import { configOf, keptLog } from '../bootstrap/harness.ts';
+
+const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 4, argv: [] };
+
+function startFields(args: readonly string[] = [], initialized = false): Readonly<Record<string, unknown>> {
+  const { log, lines } = keptLog();
+  logStart({ config: configOf(args), log, runtime } as unknown as ServerOptions, initialized);
+  expect(lines.map((l) => l.message)).toEqual(['starting an etcd server']);
+  return lines[0]?.fields ?? {};
+}
+
+describe('the first line', () => {
+  it('has etcd’s defaults', () => {
+    expect(startFields()).toMatchObject({
+      'max-cpu-set': 4,
+      'member-initialized': false,
+      'member-dir': 'data/member',
+      'heartbeat-interval': '100ms',
+      'election-timeout': '1s',
+      'initial-cluster': 'default=http://localhost:2380',
+      'initial-cluster-token': 'etcd-cluster',
+      'feature-gates': '',
+      'auto-compaction-mode': 'periodic',
+      'auto-compaction-retention': '0s',
+      'auto-compaction-interval': '0s',
+      'discovery-token': '',
+      'discovery-endpoints': '',
+      'discovery-dial-timeout': '2s',
+      'discovery-request-timeout': '5s',
+      'discovery-keepalive-time': '2s',
+      'discovery-keepalive-timeout': '6s',
+      'discovery-insecure-transport': true,
+      'discovery-insecure-skip-tls-verify': false,
+    });
+  });
+
+  it('of a member that was here before does not name a cluster to be made', () => {
+    expect(startFields([], true)).toMatchObject({ 'member-initialized': true, 'initial-cluster': '', 'initial-cluster-token': '' });
+  });
+
+  it('names what was changed', () => {
+    const gates = '--feature-gates=CompactHashCheck=true,FastLeaseKeepAlive=true';
+    expect(startFields([gates, '--auto-compaction-retention=2'])).toMatchObject({
+      'feature-gates': 'CompactHashCheck=true',
+      'auto-compaction-mode': 'periodic',
+      'auto-compaction-retention': '2h0m0s',
+      'auto-compaction-interval': '2h0m0s',
+    });
+    // A number of revisions is told as the time that it would be in nanoseconds, as etcd has it.
+    expect(startFields(['--auto-compaction-mode=revision', '--auto-compaction-retention=1000'])).toMatchObject({
+      'auto-compaction-mode': 'revision',
+      'auto-compaction-retention': '1µs',
+    });
+  });
+
+  it('tells who asks a discovery service, and not by which password', () => {
+    const fields = startFields([
+      '--discovery-token=t',
+      '--discovery-endpoints=http://d:1,http://d:2',
+      '--discovery-user=u',
+      '--discovery-password=very-secret',
+      '--discovery-insecure-transport=false',
+    ]);
+    expect(fields).toMatchObject({
+      'discovery-token': 't',
+      'discovery-endpoints': 'http://d:1,http://d:2',
+      'discovery-user': 'u',
+      'discovery-insecure-transport': false,
+    });
+    expect(JSON.stringify(fields)).not.toContain('very-secret');
+  });
+});
+
+it.each([
+  [-1, 'disabled backend quota'],
+  [2 ** 31, 'enabled backend quota with default value'],
+  [2 ** 31 + 1, 'enabled backend quota'],
+])('a quota of %i bytes: %s', (bytes, message) => {
+  const { log, lines } = keptLog();
+  logQuota({ ...configOf(), quotaBackendBytes: bytes }, log);
+  expect(lines).toMatchObject([{ message, fields: { 'quota-size-bytes': bytes } }]);
+});
+
+it('a cluster’s version is decided once its members are known', () => {
+  const fieldsAt = (version: string | undefined): unknown => {
+    const { log, lines } = keptLog();
+    logServing(
+      { config: configOf(), log } as ServerOptions,
+      { memberId: 1n, clusterId: 9n, cluster: { version } } as unknown as MemberFacade,
+    );
+    return lines[0]?.fields;
+  };
+  expect(fieldsAt(undefined)).toEqual({
+    'local-member-id': 1n,
+    'local-server-version': expect.anything(),
+    'cluster-version': 'to_be_decided',
+  });
+  expect(fieldsAt('3.7.0')).toMatchObject({ 'cluster-id': 9n, 'cluster-version': '3.7.0' });
+});

@@ -1,0 +1,257 @@
+// Operations of a txn on a store: what they answer, what they refuse before anything is written, and in which order they see each other.
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { TxnRequest, TxnResponse, type RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { Init } from '../../../../src/api/proto-io.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { Store } from '../../../../src/server/mvcc/store.ts';
+import { readTxn, writeTxn } from '../../../../src/server/txn/execute.ts';
+import { noPause, toEnd } from '../../../../src/server/txn/steps.ts';
+import { ModelBackend } from '../mvcc/model-backend.ts';
+import { TestClock } from '../mvcc/test-clock.ts';
+
+type Op = Init<RequestOp>;
+
+let store: Store;
+let backend: ModelBackend;
+beforeEach(() => {
+  backend = new ModelBackend();
+  store = new Store({ backend, clock: new TestClock(), log: silentLog });
+  // Revisions 2, 3 and 4.
+  for (const [key, value, lease] of [
+    ['a', '1', 5n],
+    ['b', '2', 0n],
+    ['c', '3', 5n],
+  ] as const) {
+    const write = store.write();
+    write.put(utf8(key), utf8(value), lease);
+    write.end();
+  }
+});
+
+const txnOf = (success: Op[], more: Init<TxnRequest> = {}): TxnRequest => TxnRequest.decode(TxnRequest.encode({ success, ...more }));
+const scope = (compactRev = -1) => ({
+  rev: store.currentRev,
+  compactRev,
+  hasLease: (id: bigint) => id === 5n || id === 6n,
+  counted: (operations: number) => void counted.push(operations),
+});
+/** Operations of the store's transactions. */
+let counted: number[] = [];
+
+function run(ops: Op[], more: Init<TxnRequest> = {}, compactRev = -1): { error: Status | undefined; answer: TxnResponse } {
+  const write = store.write();
+  const { error, body } = toEnd(writeTxn(write, txnOf(ops, more), scope(compactRev), noPause));
+  write.end();
+  return { error, answer: TxnResponse.decode(Buffer.from(body)) };
+}
+
+/** `key=value@lease`, of all keys. */
+const content = (): string[] => {
+  const { answer } = run([{ requestRange: { key: Buffer.of(0), rangeEnd: Buffer.of(0) } }]);
+  return answer.responses[0]!.responseRange!.kvs.map((kv) => `${latin1(kv.key)}=${latin1(kv.value)}@${kv.lease}`);
+};
+const put = (key: string, value: string, more: object = {}): Op => ({ requestPut: { key: utf8(key), value: utf8(value), ...more } });
+const del = (key: string, end = '', more: object = {}): Op => ({ requestDeleteRange: { key: utf8(key), rangeEnd: utf8(end), ...more } });
+
+describe('a put', () => {
+  it.each([
+    ['writes value and lease', { lease: 6n }, 'a=new@6'],
+    ['takes the key off its lease', {}, 'a=new@0'],
+    ['keeps the lease', { ignoreLease: true }, 'a=new@5'],
+    ['keeps the value', { ignoreValue: true, value: new Uint8Array(0), lease: 6n }, 'a=1@6'],
+    ['keeps both', { ignoreValue: true, ignoreLease: true }, 'a=1@5'],
+  ])('%s', (_, more, wanted) => {
+    const { answer } = run([put('a', 'new', more)]);
+    expect(answer.responses[0]?.responsePut).toEqual({ header: expect.objectContaining({ revision: 5 }) as unknown, prevKv: undefined });
+    expect(content()).toEqual([wanted, 'b=2@0', 'c=3@5']);
+  });
+
+  it('gives the former row where it is wanted and there is one', () => {
+    const { answer } = run([put('a', 'new', { prevKv: true }), put('d', 'new', { prevKv: true })]);
+    const [former, none] = answer.responses.map((r) => r.responsePut?.prevKv);
+    expect([former?.value, former?.modRevision, former?.lease]).toEqual(
+      [utf8('1'), 2, 5n].map((v) => (v instanceof Uint8Array ? Buffer.from(v) : v)),
+    );
+    expect(none).toBeUndefined();
+  });
+});
+
+it('a delete tells how many keys it removed, and which where that is wanted', () => {
+  const { answer } = run([del('a', 'c', { prevKv: true }), del('c'), del('x')]);
+  const deletes = answer.responses.map((r) => r.responseDeleteRange!);
+  expect(deletes.map((d) => [d.deleted, d.header?.revision])).toEqual([
+    [2, 5],
+    [1, 5],
+    [0, 5],
+  ]);
+  expect(deletes.map((d) => d.prevKvs.map((kv) => latin1(kv.key)).join())).toEqual(['a,b', '', '']);
+  expect(content()).toEqual([]);
+});
+
+it('operations see what those before them did, compares do not', () => {
+  const range = { requestRange: { key: utf8('a'), rangeEnd: utf8('z') } };
+  const there = { key: utf8('x'), target: 0, result: 1 };
+  const { answer } = run([
+    range,
+    put('x', 'y'),
+    range,
+    del('a', 'c'),
+    range,
+    { requestTxn: { compare: [there], success: [range], failure: [] } },
+  ]);
+  const ranges = answer.responses.flatMap((r) => r.responseRange ?? []);
+  expect(ranges.map((r) => [r.kvs.map((kv) => latin1(kv.key)).join(''), r.count, r.header?.revision])).toEqual([
+    ['abc', 3, 4],
+    ['abcx', 4, 5],
+    ['cx', 2, 5],
+  ]);
+  const nested = answer.responses.at(-1)?.responseTxn;
+  expect([answer.succeeded, nested?.succeeded, nested?.responses, nested?.header !== undefined]).toEqual([true, false, [], true]);
+});
+
+it.each([true, false])('a compare of versions and revisions needs the row only where the index does not know them: %s', (isKnown) => {
+  run([put('a', 'x'), del('c')]);
+  const { latest } = backend;
+  const known: Record<string, object> = { a: { version: 2, createRevision: 2 }, b: { version: 1, createRevision: 3 } };
+  backend.latest = (key) => {
+    const newest = latest.call(backend, key);
+    return newest === undefined ? undefined : { ...newest, ...(isKnown ? known[latin1(key)] : undefined) };
+  };
+  const reads = vi.spyOn(backend, 'read');
+  const numbers = (key: string): number[] =>
+    ['version', 'createRevision', 'modRevision'].map((field, target) =>
+      [0, 1, 2, 3, 4, 5].findIndex((n) => run([], { compare: [{ key: utf8(key), target, result: 0, [field]: n }] }).answer.succeeded),
+    );
+  expect(['a', 'b', 'c', 'd'].map(numbers)).toEqual([
+    [2, 2, 5],
+    [1, 3, 3],
+    [0, 0, 0],
+    [0, 0, 0],
+  ]);
+  expect(reads.mock.calls.length > 0).toBe(!isKnown);
+});
+
+it('a nested txn runs in its place, and answers for itself', () => {
+  const { answer } = run([
+    { requestTxn: { success: [put('n', '1'), { requestRange: { key: utf8('n') } }] } },
+    { requestRange: { key: utf8('n') } },
+  ]);
+  const [nested, after] = answer.responses;
+  expect(nested?.responseTxn?.succeeded).toBe(true);
+  expect(nested?.responseTxn?.responses.map((r) => [r.responsePut !== undefined, r.responseRange?.count])).toEqual([
+    [true, undefined],
+    [false, 1],
+  ]);
+  expect(after?.responseRange?.count).toBe(1);
+});
+
+it('the branch that was not taken neither runs nor is checked', () => {
+  const gone = { key: utf8('x'), target: 0, result: 1 };
+  const { error, answer } = run([put('a', 'no', { lease: 99n })], { compare: [gone], failure: [put('b', 'yes')] });
+  expect([error, answer.succeeded, answer.responses.length]).toEqual([undefined, false, 1]);
+  expect(content()).toEqual(['a=1@5', 'b=yes@0', 'c=3@5']);
+});
+
+describe('refused as a whole', () => {
+  const keep = (key: string, what: object = { ignoreValue: true }): Op => ({ requestPut: { key: utf8(key), ...what } });
+  it.each<[string, Op[], Status]>([
+    ['a lease that is not there', [put('x', '1', { lease: 7n })], errors.leaseNotFound],
+    ['a value kept that is not there', [keep('x')], errors.keyNotFound],
+    ['a lease kept that is not there', [keep('x', { ignoreLease: true })], errors.keyNotFound],
+    ['a value kept of a key deleted before', [del('a'), keep('a')], errors.keyNotFound],
+    ['… with a range', [del('a', 'c'), keep('b')], errors.keyNotFound],
+    ['… with all behind it', [del('b', '\0'), keep('c')], errors.keyNotFound],
+    ['… in a nested txn', [{ requestTxn: { success: [del('a')] } }, keep('a')], errors.keyNotFound],
+    ['… and put between, another key', [del('a', 'c'), put('b', '1'), keep('a')], errors.keyNotFound],
+    ['a revision to come', [{ requestRange: { key: utf8('a'), revision: 5 } }], errors.futureRev],
+    ['a compacted revision', [{ requestRange: { key: utf8('a'), revision: 2 } }], errors.compacted],
+  ])('%s', (_, ops, status) => {
+    const { error, answer } = run([put('z', 'first'), ...ops], {}, 3);
+    expect([error, answer.responses]).toEqual([status, []]);
+    expect([store.currentRev, content()]).toEqual([4, ['a=1@5', 'b=2@0', 'c=3@5']]);
+  });
+
+  it.each<[string, Op[]]>([
+    ['a value kept of a key that was deleted and put again', [del('a'), put('a', 'x'), keep('a')]],
+    ['one at the end of a deleted range', [del('a', 'c'), keep('c')]],
+    ['one before a deleted range', [del('b', '\0'), keep('a')]],
+    ['one beside a deleted key', [del('a'), keep('b')]],
+    ['the newest revision, and the compacted one itself', [3, 4, 0].map((revision) => ({ requestRange: { key: utf8('a'), revision } }))],
+  ])('but not %s', (_, ops) => {
+    expect(run(ops, {}, 3).error).toBeUndefined();
+  });
+});
+
+it('a txn that only reads is answered from any view, a large answer like a small one', () => {
+  const write = store.write();
+  write.put(utf8('large'), new Uint8Array(3 << 20), 0n);
+  write.end();
+  const read = (key: string) => readTxn(store, txnOf([{ requestRange: { key: utf8(key) } }]), scope());
+  for (let i = 0; i < 2; i++) {
+    expect(TxnResponse.decode(Buffer.from(read('large').body)).responses[0]?.responseRange?.kvs[0]?.value.length).toBe(3 << 20);
+    expect(TxnResponse.decode(Buffer.from(read('a').body)).responses[0]?.responseRange?.count).toBe(1);
+  }
+});
+
+it.each([0, 1, 63, 64, 65, 130, 200, 250])('a limit of %d holds over pages', (limit) => {
+  const write = store.write();
+  for (let i = 0; i < 200; i++) write.put(utf8(`p${String(i).padStart(3, '0')}`), utf8('v'), 0n);
+  write.end();
+  const { answer } = run([{ requestRange: { key: utf8('p'), rangeEnd: utf8('q'), limit } }]);
+  const range = answer.responses[0]!.responseRange!;
+  const wanted = limit === 0 ? 200 : Math.min(limit, 200);
+  expect(range.kvs.map((kv) => latin1(kv.key))).toEqual(Array.from({ length: wanted }, (_, i) => `p${String(i).padStart(3, '0')}`));
+  expect([range.count, range.more]).toEqual([200, wanted < 200]);
+});
+
+it.each<[string, Op[], number]>([
+  ['a range: read, then written', [{ requestRange: { key: utf8('p'), rangeEnd: utf8('q') } }], 18],
+  ['a range with a large limit', [{ requestRange: { key: utf8('p'), rangeEnd: utf8('q'), limit: 600 } }], 17],
+  ['a delete', [del('p', 'q')], 9],
+  ['a delete that gives the former rows: read, deleted, written', [del('p', 'q', { prevKv: true })], 27],
+  ['many small operations', Array.from({ length: 128 }, () => ({ requestRange: { key: utf8('a') } })), 4],
+])('long work may pause after 64 keys or 32 operations: %s', (_, ops, pauses) => {
+  const before = store.write();
+  for (let i = 0; i < 640; i++) before.put(utf8(`p${String(i).padStart(3, '0')}`), utf8('v'), 0n);
+  before.end();
+  const write = store.write();
+  const steps = writeTxn(write, txnOf(ops), scope(), { isOver: () => true });
+  let count = 0;
+  for (let step = steps.next(); step.done !== true; step = steps.next()) count++;
+  write.end();
+  expect(count).toBeGreaterThanOrEqual(pauses);
+});
+
+it('tells of how many reads and writes it was, compares and checks apart when it writes', () => {
+  const key = utf8('a');
+  const compare = [{ key, target: 0, version: 1 }];
+  const get = { requestRange: { key } };
+  const put = { requestPut: { key, value: utf8('2') } };
+  const cases: [Op[], number[]][] = [
+    [[put], [1, 1]],
+    [
+      [put, put],
+      [1, 2],
+    ],
+    [
+      [get, put],
+      [1, 2],
+    ],
+    [[{ requestPut: { key, value: utf8('2'), prevKv: true } }], [1, 2]],
+    [[{ requestPut: { key, ignoreValue: true } }], [2, 2]],
+    [[{ requestDeleteRange: { key, prevKv: true } }], [1, 2]],
+    [[{ requestTxn: { success: [put] } }], [1, 1]],
+  ];
+  for (const [ops, wanted] of cases) {
+    counted = [];
+    run([{ requestPut: { key } }]);
+    counted = [];
+    run(ops, { compare: compare.map((c) => ({ ...c, result: 1, version: 0 })) });
+    expect(counted, JSON.stringify(ops)).toEqual(wanted);
+  }
+  counted = [];
+  readTxn(store, txnOf([get, get]), scope());
+  expect(counted).toEqual([2]);
+});

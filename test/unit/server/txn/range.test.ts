@@ -1,0 +1,159 @@
+import { describe, expect, it } from 'vitest';
+import { RangeRequest, RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
+import { Writer } from '../../../../src/api/proto-io.ts';
+import { emptyBytes, latin1 } from '../../../../src/base/bytes.ts';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { asRead, encodeRangeAnswer, encodeTail, rangeAnswer, rangeQuery, writeRangeAnswer } from '../../../../src/server/txn/range.ts';
+import { keyOnlyRow, rowFields, valuelessRow } from '../../../../src/server/txn/row-fields.ts';
+
+const row = (key: string, value: string | Uint8Array, rest: object = {}): Uint8Array =>
+  KeyValue.encode({ key: Buffer.from(key), value: Buffer.from(value), createRevision: 2, modRevision: 3, version: 1, lease: 7n, ...rest });
+
+describe('rows', () => {
+  it('give up single fields', () => {
+    const f = rowFields(row('k', 'v', { lease: -5n }));
+    expect(f).toEqual({ key: Buffer.from('k'), value: Buffer.from('v'), createRevision: 2, modRevision: 3, version: 1, lease: -5n });
+  });
+
+  it('are cut without a copy', () => {
+    const whole = row('key', 'value');
+    const cut = keyOnlyRow(whole);
+    expect(KeyValue.decode(cut)).toMatchObject({ key: Buffer.from('key'), value: emptyBytes, version: 1, lease: 0n });
+    expect(cut.buffer).toBe(whole.buffer);
+    expect(KeyValue.decode(valuelessRow(whole))).toMatchObject({ value: emptyBytes, lease: 7n });
+    expect(keyOnlyRow(row('key', '', { lease: 0n }))).toEqual(row('key', '', { lease: 0n }));
+  });
+
+  it('are cut right when their fields stand in another order', () => {
+    const mixed = Buffer.concat([Buffer.of(42, 1, 118), Buffer.of(10, 1, 107), Buffer.of(48, 7), Buffer.of(32, 9)]);
+    expect(KeyValue.decode(keyOnlyRow(mixed))).toMatchObject({ key: Buffer.from('k'), value: emptyBytes, version: 9, lease: 0n });
+  });
+});
+
+describe('encodeRangeAnswer', () => {
+  it('gives what the codec gives, for rows of all sizes', () => {
+    const random = new SeededRandom(3);
+    for (let round = 0; round < 60; round++) {
+      const kvs = Array.from({ length: random.u32() % 40 }, (_, i) => {
+        const sizes = [0, 1, 100, 127, 128, 4000, 4096, 20_000, 70_000];
+        return row(`key${i}`, random.bytes(sizes[random.u32() % sizes.length] ?? 0));
+      });
+      const answer = { kvs, more: random.u32() % 2 === 0, count: [0, 5, 300, 2 ** 40][random.u32() % 4] ?? 0 };
+      const encoded = Buffer.concat(encodeRangeAnswer(answer));
+      const expected = RangeResponse.encode({ kvs: kvs.map((kv) => KeyValue.decode(kv)), more: answer.more, count: answer.count });
+      expect(encoded.equals(Buffer.from(expected))).toBe(true);
+      const w = new Writer();
+      writeRangeAnswer(answer, w);
+      expect(Buffer.from(w.finish()).equals(Buffer.from(expected))).toBe(true);
+    }
+  });
+
+  it('has no tail where there is nothing to tell', () => {
+    expect(encodeTail(false, 0)).toEqual([]);
+    expect(RangeResponse.decode(Buffer.concat(encodeTail(true, 2 ** 52)))).toMatchObject({ more: true, count: 2 ** 52 });
+  });
+
+  it('hands large rows on as they are', () => {
+    const large = row('k', Buffer.alloc(100_000));
+    expect(encodeRangeAnswer({ kvs: [large], more: false, count: 1 })).toContain(large);
+  });
+});
+
+describe('rangeQuery', () => {
+  const query = (r: object) => rangeQuery(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })));
+
+  it('asks for one more than the limit, and for all when it sorts or filters', () => {
+    expect(query({ limit: 3 }).limit).toBe(4);
+    expect(query({ limit: 1 }).limit).toBe(2);
+    expect(query({ limit: -1 }).limit).toBe(0);
+    expect(query({ limit: 3, sortOrder: 2 }).limit).toBe(0);
+    expect(query({ limit: 3, minModRevision: 1 }).limit).toBe(0);
+    expect(query({ limit: 3, sortOrder: 1 }).limit).toBe(4);
+    expect(query({ limit: 3, sortOrder: 1, sortTarget: 2 }).limit).toBe(0);
+    // Without an order each chunk is sorted by itself.
+    expect(query({ limit: 3, sortTarget: 2 }).limit).toBe(4);
+    expect(query({ limit: 0 }).limit).toBe(0);
+    for (const filter of ['maxModRevision', 'minCreateRevision', 'maxCreateRevision'])
+      expect(query({ limit: 3, [filter]: 1 }).limit).toBe(0);
+    expect(query({ revision: 5, countOnly: true })).toMatchObject({ rev: 5, countOnly: true, end: undefined });
+  });
+});
+
+it.each([
+  [{}, true],
+  [{ sortOrder: 1 }, true],
+  [{ limit: 5, serializable: true, revision: 3 }, true],
+  [{ sortOrder: 2 }, false],
+  [{ sortTarget: 1 }, false],
+  [{ keysOnly: true }, false],
+  [{ minModRevision: 1 }, false],
+  [{ maxModRevision: 1 }, false],
+  [{ minCreateRevision: 1 }, false],
+  [{ maxCreateRevision: 1 }, false],
+])('rows go out as they are read where nothing is sorted, left out or cut: %o', (r, wanted) => {
+  expect(asRead(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })))).toBe(wanted);
+});
+
+describe('rangeAnswer', () => {
+  it('keeps ties in key order, in both directions', () => {
+    const kvs = [row('a', 'x'), row('b', 'x'), row('c', 'w')];
+    const ask = (r: object): string[] =>
+      rangeAnswer(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })), { kvs, count: 3, rev: 3 }).kvs.map((kv) =>
+        Buffer.from(rowFields(kv).key).toString(),
+      );
+    expect(ask({ sortTarget: 4, sortOrder: 1 })).toEqual(['c', 'a', 'b']);
+    expect(ask({ sortTarget: 4, sortOrder: 2 })).toEqual(['a', 'b', 'c']);
+    expect(ask({ sortTarget: 0, sortOrder: 2, limit: 2 })).toEqual(['c', 'b']);
+  });
+
+  const rows = [
+    row('a', 'z', { version: 3, createRevision: 10, modRevision: 21 }),
+    row('b', 'y', { version: 1, createRevision: 12, modRevision: 20 }),
+    row('c', 'x', { version: 2, createRevision: 11, modRevision: 22 }),
+  ];
+  const answer = (r: object) =>
+    rangeAnswer(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })), { kvs: [...rows], count: 3, rev: 3 });
+  const keys = (r: object): string =>
+    answer(r)
+      .kvs.map((kv) => latin1(rowFields(kv).key))
+      .join('');
+
+  it.each([
+    ['key', 0, 'abc'],
+    ['version', 1, 'bca'],
+    ['create revision', 2, 'acb'],
+    ['mod revision', 3, 'bac'],
+    ['value', 4, 'cba'],
+  ])('sorts by %s, up and down', (_, sortTarget, up) => {
+    expect(keys({ sortTarget, sortOrder: 1 })).toBe(up);
+    expect(keys({ sortTarget })).toBe(up);
+    expect(keys({ sortTarget, sortOrder: 2 })).toBe([...up].reverse().join(''));
+  });
+
+  it('keeps what lies between the revisions, both included', () => {
+    expect(keys({ minModRevision: 21 })).toBe('ac');
+    expect(keys({ maxModRevision: 21 })).toBe('ab');
+    expect(keys({ minCreateRevision: 11 })).toBe('bc');
+    expect(keys({ maxCreateRevision: 11 })).toBe('ac');
+    expect(keys({ minModRevision: 21, maxCreateRevision: 10 })).toBe('a');
+    // The count is that of the range.
+    expect(answer({ minModRevision: 99 })).toEqual({ kvs: [], more: false, count: 3 });
+  });
+
+  it('cuts at the limit and says whether there is more', () => {
+    expect([2, 3, 4, 0, -1].map((limit) => [keys({ limit }), answer({ limit }).more])).toEqual([
+      ['ab', true],
+      ['abc', false],
+      ['abc', false],
+      ['abc', false],
+      ['abc', false],
+    ]);
+  });
+
+  it('leaves out values, and leases unless it sorts by value', () => {
+    const bare = (r: object) => KeyValue.decode(answer({ keysOnly: true, limit: 1, ...r }).kvs[0]!);
+    expect(bare({})).toMatchObject({ key: Buffer.from('a'), value: emptyBytes, lease: 0n, version: 3 });
+    expect(bare({ sortTarget: 4 })).toMatchObject({ key: Buffer.from('c'), value: emptyBytes, lease: 7n });
+  });
+});

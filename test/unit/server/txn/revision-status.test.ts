@@ -1,0 +1,28 @@
+// What the store says of a revision, in etcd's words; anything else that is thrown is a fault and goes on upwards.
+import { expect, it } from 'vitest';
+import { errors } from '../../../../src/api/status.ts';
+import { revisionStatus, thrownRevisionStatus } from '../../../../src/server/txn/revision-status.ts';
+
+it.each([
+  ['compacted', errors.compacted],
+  ['future-revision', errors.futureRev],
+  ['damaged-row', errors.damagedRow],
+] as const)('%s', (code, status) => {
+  expect(revisionStatus({ code } as never)).toBe(status);
+  expect(thrownRevisionStatus(Object.assign(new Error('x'), { code }))).toBe(status);
+});
+
+it.each([
+  new Error('a fault'),
+  Object.assign(new Error('no such file'), { code: 'ENOENT' }),
+  Object.assign(new Error('x'), { code: 'toString' }),
+  undefined,
+])('throws what is no answer: %s', (error) => {
+  let thrown: unknown = 'nothing';
+  try {
+    thrownRevisionStatus(error);
+  } catch (e) {
+    thrown = e;
+  }
+  expect(thrown).toBe(error);
+});

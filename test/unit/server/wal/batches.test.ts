@@ -1,0 +1,106 @@
+// How saves reach the disk: what is one job of its thread, which of them are brief, and what the metrics hear.
+import { expect, it } from 'vitest';
+import type { DiskOp } from '../../../../src/base/disk.ts';
+import { WAL } from '../../../../src/server/wal/wal.ts';
+import { closed, dir, entries, entry, machine, metadata, noSnapshot, saved, state, type Machine } from './harness.ts';
+
+interface Job {
+  readonly kinds: string;
+  readonly brief: boolean;
+}
+
+/** The jobs that the log's thread gets. */
+function watched(m: Machine): Job[] {
+  const jobs: Job[] = [];
+  const makeThread = m.disk.thread.bind(m.disk);
+  m.disk.thread = (name) => {
+    const thread = makeThread(name);
+    if (name !== 'wal') return thread;
+    const submit = thread.submit.bind(thread);
+    thread.submit = (ops: readonly DiskOp[], done, brief = false) => {
+      jobs.push({ kinds: ops.map((op) => op.kind).join(), brief });
+      submit(ops, done, brief);
+    };
+    return thread;
+  };
+  return jobs;
+}
+
+it('a few small entries of a member alone are a brief job, and nothing else is', async () => {
+  const m = machine({ segmentBytes: 16_384 });
+  const jobs = watched(m);
+  const wal = WAL.create(m.options, metadata);
+  let index = 0;
+  const save = async (bytes: number, alone?: boolean): Promise<Job | undefined> => {
+    let done = false;
+    wal.save([entry(++index, 1, Buffer.alloc(bytes))], undefined, true, () => (done = true), alone);
+    await m.clock.run(() => done);
+    return jobs.at(-1);
+  };
+  expect(await save(100)).toEqual({ kinds: 'write,sync', brief: false });
+  expect(await save(100, true)).toEqual({ kinds: 'write,sync', brief: true });
+  // The frame, type, checksum and numbers of an entry take some 30 bytes.
+  expect((await save(2000, true))?.brief).toBe(true);
+  expect((await save(2040, true))?.brief).toBe(false);
+  // The last one of a segment.
+  for (let i = 0; i < 8; i++) await save(1900, true);
+  const cut = jobs.find((j) => j.kinds.includes('rename'));
+  expect(cut).toEqual({ kinds: 'write,truncate,sync,truncate,write,sync,rename,syncDir', brief: false });
+  await closed(m, wal);
+});
+
+it('the metrics hear of each batch, and of syncs where there was one', async () => {
+  const m = machine({ faults: { latencyMinMs: 5 } });
+  const told: string[] = [];
+  let bytes = 0;
+  const observer = {
+    wrote: (n: number, ms: number) => ((bytes += n), told.push(`wrote ${ms}`)),
+    synced: (ms: number) => told.push(`synced ${ms}`),
+  };
+  const wal = WAL.create({ ...m.options, observer }, metadata);
+  const header = usedOf(m);
+  await saved(m, wal, entries(1, 3), state(1, 0));
+  expect(told).toEqual(['wrote 0', 'synced 5']);
+  expect(bytes).toBe(usedOf(m) - header);
+  // Hard states alone are written without a sync once there are many.
+  told.length = 0;
+  for (let i = 0; i < 3000; i++) wal.save([], state(1, 1), false, () => undefined);
+  await m.clock.run();
+  expect(told).toEqual([expect.stringContaining('wrote')]);
+  await closed(m, wal);
+});
+
+/** Bytes of the first segment up to its last record, which ends with a multiple of 8. */
+function usedOf(m: Machine): number {
+  const file = m.disk.open(`${dir}/0000000000000000-0000000000000000.wal`, { write: false });
+  const all = Buffer.alloc(file.size());
+  file.read(all, 0);
+  file.close();
+  return Math.ceil((all.findLastIndex((b) => b !== 0) + 1) / 8) * 8;
+}
+
+it('a save that has nothing to wait for is done before the log is closed', async () => {
+  const m = machine();
+  const wal = WAL.create(m.options, metadata);
+  let done = false;
+  wal.save([], undefined, false, () => (done = true));
+  await closed(m, wal);
+  expect(done).toBe(true);
+});
+
+it('a closed log gives back its thread, its files and its locks, whatever it was at', async () => {
+  for (const busy of [false, true]) {
+    const m = machine({ faults: { latencyMinMs: 5 } });
+    const wal = WAL.create(m.options, metadata);
+    await saved(m, wal, entries(1, 3), state(1, 0));
+    let last = false;
+    if (busy) wal.save([entry(4)], state(1, 3), true, () => (last = true));
+    await closed(m, wal);
+    await closed(m, wal);
+    expect(last).toBe(busy);
+    const opened = WAL.open(m.options, noSnapshot);
+    expect([opened.lastIndex, opened.wal.lastIndex]).toEqual(busy ? [4, 4] : [3, 3]);
+    await closed(m, opened.wal);
+    expect(m.clock.step()).toBe(false);
+  }
+});

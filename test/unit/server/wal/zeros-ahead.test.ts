@@ -1,0 +1,66 @@
+// Small writes to a sparse segment take zeros along, and the log reads as without them.
+import { expect, it } from 'vitest';
+import { WAL } from '../../../../src/server/wal/wal.ts';
+import { closed, entries, machine, type Machine, metadata, noSnapshot, saved, state } from './harness.ts';
+
+const kibibyte = 1024;
+
+/** A machine whose files are sparse, and the ends of its writes that are longer than any record. */
+function sparse(freeBytes = 2 ** 30): { m: Machine; longEnds: number[] } {
+  const m = machine({ segmentBytes: 400 * kibibyte });
+  const longEnds: number[] = [];
+  const open = m.disk.open.bind(m.disk);
+  m.disk.open = (path, options) => Object.assign(open(path, options), { hasHoles: () => true });
+  m.disk.freeBytes = () => freeBytes;
+  const thread = m.disk.thread.bind(m.disk);
+  m.disk.thread = (name) => {
+    const made = thread(name);
+    const submit = made.submit.bind(made);
+    made.submit = (ops, done) => {
+      for (const op of ops) if (op.kind === 'write' && op.bytes.length > 10 * kibibyte) longEnds.push(op.position + op.bytes.length);
+      submit(ops, done);
+    };
+    return made;
+  };
+  return { m, longEnds };
+}
+
+async function write(m: Machine, wal: WAL, count: number, dataBytes: number): Promise<void> {
+  for (let i = wal.lastIndex + 1, last = wal.lastIndex + count; i <= last; i++)
+    await saved(m, wal, entries(i, i, 1, dataBytes), state(1, i - 1));
+}
+
+it('zeros reach a quarter of a megabyte ahead, but not past the segment', async () => {
+  const { m, longEnds } = sparse();
+  const wal = WAL.create(m.options, metadata);
+  await write(m, wal, 20, 1000);
+  expect(longEnds).toEqual([]);
+  await write(m, wal, 480, 1000);
+  expect(wal.segmentNames).toHaveLength(2);
+  expect(longEnds.map((end) => Math.floor(end / (8 * kibibyte)) * 8)).toEqual([288, 400]);
+  await closed(m, wal);
+});
+
+it('each entry is there after a crash, also where the log was opened again', async () => {
+  const { m, longEnds } = sparse();
+  let wal = WAL.create(m.options, metadata);
+  for (let last = 70; last <= 700; last += 70) {
+    await write(m, wal, 70, 1000);
+    m.disk.crash();
+    const opened = WAL.open(m.options, noSnapshot);
+    const wanted = Buffer.concat(entries(1, last, 1, 1000).map((e) => e.Data));
+    expect(Buffer.concat(opened.entries.map((e) => e.Data)).equals(wanted)).toBe(true);
+    expect(opened.repair).toBeUndefined();
+    wal = opened.wal;
+  }
+  expect(longEnds.length).toBeGreaterThan(5);
+});
+
+it.each([
+  ['long writes', 2 ** 30, 5000],
+  ['writes to a nearly full disk', 2 ** 20, 1000],
+])('%s get none', async (_name, freeBytes, dataBytes) => {
+  const { m, longEnds } = sparse(freeBytes);
+  await write(m, WAL.create(m.options, metadata), 70, dataBytes);
+  expect(longEnds).toEqual([]);
+});
