@@ -1,72 +1,83 @@
+// How test files are run. Which files belong to which tier: `scripts/test.mjs`.
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { pageModule } from './test/support/type-stripping.mjs';
 
-const source = (file: string): string => new URL(`./src/${file}`, import.meta.url).pathname;
+const path = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
 
-/** Minutes each, though some are short to read: begun last, one of them would run on when everything else is done. */
+// Node reads these certificates at every start, which takes 80 ms, and tests start thousands of processes.
+delete process.env['NODE_EXTRA_CA_CERTS'];
+
+/**
+ * - `shared`: many files run in one process, since a process for each would take longer than their tests.
+ * - `isolated`: a process for each file. For system tests, and for tests that count timers or open files.
+ * - `mocking`: the file replaces exports of a module, which only vitest's module runner allows.
+ */
+type Mode = 'shared' | 'isolated' | 'mocking';
+
+function chooseMode(file: string): Mode {
+  const text = readFileSync(path(file), 'utf8');
+  const modules = [...text.matchAll(/^import \* as (\w+) from/gm)].map(([, name]) => name);
+  if (text.includes('vi.mock(') || modules.some((name) => new RegExp(`spyOn\\(\\s*${name},`).test(text))) return 'mocking';
+  const countsResources = /useFakeTimers|spyOn\(\w+, '(setTimeout|setInterval|now)'|\/proc\/self\/fd/.test(text);
+  return countsResources || file.startsWith('test/system/') ? 'isolated' : 'shared';
+}
+
+const files = readdirSync(path('test'), { recursive: true, encoding: 'utf8' })
+  .filter((file) => file.endsWith('.test.ts'))
+  .map((file) => `test/${file.replaceAll('\\', '/')}`)
+  .map((file) => ({ file, mode: chooseMode(file) }));
+
+function project(mode: Mode): TestProjectInlineConfiguration {
+  const include = files.filter((f) => f.mode === mode).map((f) => f.file);
+  // Node itself loads the sources and the tests' helpers: see `test/support/type-stripping.mjs`.
+  const external =
+    mode === 'mocking'
+      ? []
+      : [new RegExp(`^${path('.').replaceAll('\\', '/').replace(/\W/g, '\\$&')}(src|test)/.*(?<!\\.test)\\.(ts|mjs)$`)];
+  return { extends: true, test: { name: mode, include, isolate: mode !== 'shared', server: { deps: { external } } } };
+}
+
+/** These take minutes. Started last, one of them would still run when everything else is done. */
 const longest =
   /\/(cli\/(cli|differential|terminal)|clients\/clients|package\/package|runbooks\/runbooks|snapshot\/interchange)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
-  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const sorted = await super.sort(files);
+  override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(specifications);
     return [...sorted.filter((f) => longest.test(f.moduleId)), ...sorted.filter((f) => !longest.test(f.moduleId))];
   }
 }
 
-/** Tests of timers and open files: those that other files have left behind in a shared process would count as well. */
-const unit = fileURLToPath(new URL('./test/unit/', import.meta.url));
-const alone = readdirSync(unit, { recursive: true, encoding: 'utf8' })
-  .filter(
-    (f) =>
-      f.endsWith('.test.ts') &&
-      /useFakeTimers|spyOn\(\w+, '(setTimeout|setInterval|now)'|\/proc\/self\/fd/.test(readFileSync(unit + f, 'utf8')),
-  )
-  .map((f) => `test/unit/${f}`);
-
-/** What the quick part leaves out: `scripts/test.mjs`. */
-const leftOut = (process.env['TSETCD_TESTS_LEFT_OUT'] ?? '').split(',').filter((f) => f !== '');
-
-const notTests = [...leftOut, 'test/data/**', 'test/reference/**', 'node_modules/**'];
-
-/** The console's page is made by the build (`scripts/build-page.mjs`); tests of what serves it get by with this one. */
-const page = {
-  name: 'page',
-  enforce: 'pre' as const,
-  resolveId: (id: string): string | undefined => (id.endsWith('/page.html') ? '\0page' : undefined),
-  load: (id: string): string | undefined => (id === '\0page' ? `export default '<title>console</title>'` : undefined),
-};
-
 export default defineConfig({
-  plugins: [page],
+  plugins: [
+    {
+      name: 'page',
+      enforce: 'pre',
+      resolveId: (id) => (id.endsWith('/page.html') ? '\0page' : undefined),
+      load: (id) => (id === '\0page' ? pageModule : undefined),
+    },
+  ],
   // The examples import the package by its name.
   resolve: {
     alias: [
-      { find: /^tsetcd$/, replacement: source('client/index.ts') },
-      { find: /^tsetcd\/server$/, replacement: source('server/embed.ts') },
+      { find: /^tsetcd$/, replacement: path('src/client/index.ts') },
+      { find: /^tsetcd\/server$/, replacement: path('src/server/embed.ts') },
     ],
   },
   test: {
     pool: 'forks',
-    setupFiles: ['loopback-only', 'clean-up'].map((name) => fileURLToPath(new URL(`./test/support/${name}.ts`, import.meta.url))),
-    projects: [
-      // Hundreds of small files that load the same sources: a process each would take longer than their tests.
-      { extends: true, test: { name: 'unit', include: ['test/unit/**/*.test.ts'], exclude: [...leftOut, ...alone], isolate: false } },
-      { extends: true, test: { name: 'whole', include: ['test/*.test.ts', 'test/!(unit)/**/*.test.ts', ...alone], exclude: notTests } },
-    ],
+    setupFiles: ['register-type-stripping', 'loopback-only', 'clean-up'].map((name) => path(`test/support/${name}.ts`)),
+    projects: (['isolated', 'mocking', 'shared'] as const).map(project),
     sequence: { sequencer: LongestFirst },
-    // A condition is waited for as long on a machine with other work as a test may take.
+    // A busy machine may need this long for a condition to hold.
     expect: { poll: { timeout: 30_000 } },
-    // Two cores are the smallest machine that is supported; many tests start processes of their own. All of them together wait for a fifth of the time.
-    maxWorkers: process.env['CI'] === 'true' ? 3 : 2,
+    maxWorkers: 2,
     testTimeout: 60_000,
     hookTimeout: 60_000,
     teardownTimeout: 10_000,
     maxConcurrency: 2,
-    // Recorded scenarios carry real deadlines (five seconds of etcdctl, leases of two): on a machine that is busy otherwise one may be missed.
-    retry: process.env['CI'] === 'true' ? 2 : 0,
-    reporters: ['default'],
   },
 });

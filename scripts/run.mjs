@@ -1,4 +1,4 @@
-// `npm start`, `npm test` and `npm run cluster`: set up what is missing (dependencies, build), then run in this very process.
+// `npm start`, `npm test`, `npm run check` and `npm run cluster`: set up what is missing (dependencies, build), then run in this very process.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -40,6 +40,9 @@ const [face, ...rest] = process.argv.slice(2);
 if (face === 'test') {
   const { runTests } = await import('./test.mjs');
   await runTests(rest);
+} else if (face === 'check') {
+  const { runCheck } = await import('./check.mjs');
+  await runCheck();
 } else if (face === 'cluster') {
   if (process.env.INIT_CWD) process.chdir(process.env.INIT_CWD);
   const { runCluster } = await import('./cluster.mjs');

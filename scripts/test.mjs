@@ -1,74 +1,116 @@
-// Runs vitest and closes with two plain lines: which tests passed only when they were tried again, and how many passed and failed. Without a file
-// or folder it runs the part that needs nothing but Node and a few minutes; `--all` runs everything.
+// Runs a tier of the tests, or the files that the arguments select. Prints failures in full, then the ten slowest files, then the line
+// "N passed, N failed". See docs/testing.md.
 import { relative } from 'node:path';
 import { startVitest } from 'vitest/node';
 
-const quick = ['test/tidy.test.ts', 'test/datadriven', 'test/unit', 'test/smoke/server.test.ts'];
-/** Those of them that try a crash or a flipped bit at every place, long random runs, and every command line that was recorded. */
-const long = [
-  ...['store/revlog/bitflip', 'store/revlog/crash', 'store/revlog/model', 'store/revlog/segment-numbers', 'store/revlog/index-load'],
-  ...['wal/etcd', 'wal/crash', 'wal/corruption', 'store/index/long-keys', 'commands/recorded'],
-  ...['mvcc/kv-model', 'mvcc/watch-model', 'bootstrap/crashes', 'consensus/crash', 'api/codecs'],
-  ...['services/range/sent-in-parts', 'store/index/key-index', 'commands/cluster/visit'],
-].map((name) => `test/unit/${name}.test.ts`);
+const tiers = {
+  unit: ['test/tidy.test.ts', 'test/unit/', 'test/datadriven/', 'test/smoke/'],
+  integration: ['test/integration/', 'test/conformance/', 'test/simulation/'],
+  system: ['test/system/'],
+};
+const slowestShown = 10;
+/** More failed files than this are no accident, and are not run again. */
+const rerunFilesMax = 12;
 
+/** @param args  `--all`, `--unit`, `--integration`, `--system`, or parts of paths. Without any, the unit tier. */
 export async function runTests(args) {
-  const filters = args.filter((a) => !a.startsWith('-'));
-  const part = filters.length === 0 && !args.includes('--all');
-  if (part) console.log('the quick part of the tests, some minutes; everything, for half an hour or more: npm run test:all\n');
-  // Vitest's own option for it does not reach the projects of its configuration.
-  if (part) process.env.TSETCD_TESTS_LEFT_OUT = long.join(',');
-  const files = await run(part ? quick : filters);
-  // Many tests start processes of their own and hold them to real deadlines. Where the whole suite runs beside itself, what failed gets a machine
-  // of its own, once; it counts as it ends there.
-  const failed = [...files].filter(([, f]) => f.failed > 0).map(([path]) => path);
-  if (process.env.CI === 'true' && failed.length > 0 && !failed.includes('') && failed.length <= 12) {
-    console.log(`\nonce more, one after the other: ${failed.join(' ')}\n`);
-    for (const [path, f] of await run(failed, { maxWorkers: 1, fileParallelism: false })) {
-      const first = files.get(path);
-      // What passes now had failed before: it counts as retried, by whatever name.
-      const mended = first?.failing.filter((name) => !f.failing.includes(name)) ?? [];
-      files.set(path, { ...f, retried: [...new Set([...(first?.retried ?? []), ...f.retried, ...mended])] });
-    }
-  }
-  const sum = (what) => [...files.values()].reduce((n, f) => n + f[what], 0);
-  const skipped = sum('skipped');
-  // A race that shows in half of the runs is seen here alone.
-  const retried = [...files].flatMap(([path, f]) => f.retried.map((name) => `${relative(process.cwd(), path)} > ${name}`));
-  console.log(`${retried.length} passed only when tried again${retried.map((r) => `\n  ${r}`).join('')}`);
-  console.log(`${sum('passed')} passed, ${sum('failed')} failed${skipped ? `, ${skipped} skipped` : ''}`);
-  process.exit(sum('failed') > 0 || sum('passed') === 0 ? 1 : 0);
+  const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
+  const files = await run(filters);
+  const reruns = await rerunFailedSystemTests(files);
+
+  const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
+  console.log(`\nSlowest files:\n${slowest.map(([file, { ms }]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`).join('\n')}`);
+  if (reruns.length > 0) console.log(`\nPassed only in a second run:\n${reruns.map((name) => `  ${name}`).join('\n')}`);
+  const failures = [...files.values()].flatMap((f) => f.failures);
+  if (failures.length > 0) console.log(`\nFailed:\n${failures.map((name) => `  ${name}`).join('\n')}`);
+  const [passed, skipped] = ['passed', 'skipped'].map((state) => [...files.values()].reduce((sum, f) => sum + f[state], 0));
+  console.log(`\n${passed} passed, ${failures.length} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
+  process.exit(failures.length > 0 || passed === 0 ? 1 : 0);
 }
 
-/** Says what failed as soon as it has: the summary comes when all is over. */
-const atOnce = {
-  onTestCaseResult(test) {
-    const { state, errors = [] } = test.result();
-    if (state === 'failed') console.log(`\n${test.fullName}\n${errors.map((e) => e.stack ?? e.message).join('\n')}\n`);
-  },
-};
+function selectFiles(arg) {
+  if (!arg.startsWith('-')) return [arg];
+  const filters = arg === '--all' ? Object.values(tiers).flat() : tiers[arg.slice(2)];
+  if (filters !== undefined) return filters;
+  console.error(`unknown flag ${arg}; use --all, --unit, --integration, --system, or a part of a path`);
+  process.exit(2);
+}
 
-/** Results by file; '' stands for errors that belong to none. */
-async function run(filters, options) {
-  const reporters = ['default', atOnce];
-  const vitest = await startVitest('test', filters, { run: true, watch: false, passWithNoTests: false, reporters, ...options });
-  const files = new Map();
-  const of = (path) => {
-    if (!files.has(path)) files.set(path, { passed: 0, failed: 0, skipped: 0, failing: [], retried: [] });
-    return files.get(path);
-  };
-  for (const m of vitest?.state.getTestModules() ?? []) {
-    const f = of(m.moduleId);
-    for (const t of m.children.allTests()) {
-      const { state } = t.result();
-      f[state] = (f[state] ?? 0) + 1;
-      if (state === 'failed') f.failing.push(t.fullName);
-      else if ((t.diagnostic()?.retryCount ?? 0) > 0) f.retried.push(t.fullName);
-    }
-    // A file that could not be loaded has no tests of its own to fail.
-    if (m.errors().length > 0) f.failed++;
+/**
+ * System tests hold other programs to real deadlines, so on CI a file that failed runs once more, alone. Tests of the other tiers never do.
+ * Updates `files`, and returns the names of the tests that passed only now.
+ */
+async function rerunFailedSystemTests(files) {
+  const failed = [...files].filter(([file, f]) => f.failures.length > 0 && file.startsWith('test/system/')).map(([file]) => file);
+  if (process.env.CI !== 'true' || failed.length === 0 || failed.length > rerunFilesMax) return [];
+  console.log(`\nRunning once more, alone: ${failed.join(' ')}`);
+  const recovered = [];
+  for (const [file, second] of await run(failed, { maxWorkers: 1, fileParallelism: false })) {
+    recovered.push(...(files.get(file)?.failures ?? []).filter((name) => !second.failures.includes(name)));
+    files.set(file, second);
   }
-  for (const e of vitest?.state.getUnhandledErrors() ?? []) of(e.VITEST_TEST_PATH ?? '').failed++;
-  await vitest?.close();
-  return files;
+  return recovered;
+}
+
+/** Runs test files once. Returns the results by path. */
+async function run(filters, options) {
+  const reporter = new QuietReporter();
+  const vitest = await startVitest('test', filters, { run: true, watch: false, passWithNoTests: false, reporters: [reporter], ...options });
+  await vitest.close();
+  return reporter.files;
+}
+
+/** Prints each failure at once, with what its file has logged, and on a terminal the number of files that are done. */
+class QuietReporter {
+  /** Path → `{ passed, skipped, failures, ms }`; `failures` are names. */
+  files = new Map();
+  #logs = new Map();
+  #vitest;
+  #total = 0;
+  #done = 0;
+
+  onInit(vitest) {
+    this.#vitest = vitest;
+  }
+
+  onTestRunStart(specifications) {
+    this.#total = specifications.length;
+  }
+
+  onUserConsoleLog({ taskId, content }) {
+    this.#logs.set(taskId, (this.#logs.get(taskId) ?? '') + content);
+  }
+
+  onTestCaseResult(test) {
+    const { state, errors } = test.result();
+    if (state === 'failed') this.#fail(test.module.moduleId, test.fullName, errors, this.#logs.get(test.id));
+    else this.#results(test.module.moduleId)[state === 'passed' ? 'passed' : 'skipped']++;
+    this.#logs.delete(test.id);
+  }
+
+  onTestModuleEnd(module) {
+    // A file that does not load, or a hook that throws, fails no test.
+    for (const suite of [module, ...module.children.allSuites()])
+      if (suite.errors().length > 0) this.#fail(module.moduleId, suite.fullName ?? 'outside of its tests', suite.errors());
+    const { collectDuration, duration } = module.diagnostic();
+    this.#results(module.moduleId).ms = collectDuration + duration;
+    if (process.stdout.isTTY) process.stdout.write(`${++this.#done} of ${this.#total} files\r`);
+  }
+
+  onTestRunEnd(_modules, unhandledErrors) {
+    for (const error of unhandledErrors) this.#fail(error.VITEST_TEST_PATH ?? 'vitest', 'unhandled error', [error]);
+  }
+
+  #results(path) {
+    const file = relative(process.cwd(), path).replaceAll('\\', '/');
+    if (!this.files.has(file)) this.files.set(file, { file, passed: 0, skipped: 0, failures: [], ms: 0 });
+    return this.files.get(file);
+  }
+
+  #fail(path, name, errors, logged = '') {
+    const results = this.#results(path);
+    results.failures.push(`${results.file} > ${name}`);
+    console.log(`\nFAIL ${results.failures.at(-1)}\n${logged}`);
+    for (const error of errors) this.#vitest.logger.printError(error, { project: this.#vitest.getRootProject() });
+  }
 }

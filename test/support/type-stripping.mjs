@@ -1,0 +1,34 @@
+// Module hooks that let Node load TypeScript by itself. Types become blanks, so lines and columns in stack traces stay exact.
+// Vitest's module runner would put a getter in front of every import, which makes the store and the simulator several times slower.
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+const cache = fileURLToPath(new URL('../../node_modules/.cache/tsetcd-stripped/', import.meta.url));
+/** The build makes the console's page (`scripts/build-page.mjs`). Tests of what serves it use this one. */
+export const pageModule = `export default '<title>console</title>'`;
+
+export function resolve(specifier, context, next) {
+  if (!specifier.endsWith('/page.html')) return next(specifier, context);
+  return { url: `data:text/javascript,${encodeURIComponent(pageModule)}`, shortCircuit: true };
+}
+
+export async function load(url, context, next) {
+  if (!url.startsWith('file:') || !url.endsWith('.ts')) return next(url, context);
+  return { format: 'module', source: await stripTypes(fileURLToPath(url)), shortCircuit: true };
+}
+
+/** Cached by content: loading the TypeScript parser takes longer than most test files. */
+async function stripTypes(file) {
+  const source = readFileSync(file, 'utf8');
+  const cached = cache + createHash('sha1').update(source).digest('hex');
+  if (existsSync(cached)) return readFileSync(cached, 'utf8');
+  const { default: blankTypes } = await import('ts-blank-space');
+  const stripped = blankTypes(source, (node) => {
+    throw new SyntaxError(`${file}: syntax that cannot be erased: ${source.slice(node.pos, node.end).trim()}`);
+  });
+  mkdirSync(cache, { recursive: true });
+  writeFileSync(`${cached}.${process.pid}`, stripped);
+  renameSync(`${cached}.${process.pid}`, cached);
+  return stripped;
+}
