@@ -32,6 +32,7 @@ import { AwaitedRowError } from '../mvcc/types.ts';
 import type { Backend, BackendView } from '../../store/backend.ts';
 import { ApplyBacklog } from './apply-backlog.ts';
 import type { DurableLog, SnapshotFiles } from './durable.ts';
+import { LogRetention } from './log-retention.ts';
 import { LogSender } from './log-sender.ts';
 import { PeerProposals } from './peer-proposals.ts';
 import type { PeerTransport, StoreSource } from './peer-transport.ts';
@@ -83,11 +84,6 @@ const storeToLogBytes = 4;
  * a restart replays everything after the snapshot.
  */
 const snapshotEveryBytes = 16 * 1024 * 1024;
-/**
- * How long the in-memory log is not cut after a snapshot was sent, so that the follower still finds
- * the entries after the snapshot.
- */
-const releaseDelayAfterSnapshotMs = 30_000;
 /** Entries after which a snapshot is taken although `keepsLog` asks to wait: a start reads them all. */
 const keptEntriesMax = 1_000_000;
 
@@ -237,13 +233,8 @@ export class ReadyLoop {
    * `#appliedBytes` at that index.
    */
   readonly #cuts: { readonly index: number; readonly bytes: number }[] = [];
-  #sendingSnapshots = 0;
-  #keepLogUntil = 0;
-  /** The value of `#appliedBytes` when the first of the current stores began to be sent. */
-  #sendingFromBytes = 0;
+  readonly #retention = new LogRetention();
   readonly #logSender: LogSender;
-  /** Index of the last store that each member was sent. */
-  readonly #storeSent = new Map<MemberId, number>();
   /** The members to which the store is being sent as rows: those of etcd, and of older releases. */
   readonly #rowsSentTo = new Set<MemberId>();
   /** The first applied index of this process. */
@@ -355,8 +346,7 @@ export class ReadyLoop {
 
   /** Called when the transport has delivered a MsgSnap, or failed to. */
   reportSnapshot(id: MemberId, ok: boolean): void {
-    this.#sendingSnapshots = Math.max(0, this.#sendingSnapshots - 1);
-    if (ok) this.#keepLogUntil = this.#clock.mono() + releaseDelayAfterSnapshotMs;
+    this.#retention.end(id, { ok, nowMs: this.#clock.mono() });
     // An etcd counts what came with a snapshot as applied only when the next entry arrives. Until then,
     // one that lacked more than 5000 entries refuses even to announce itself (`too many requests`), and
     // serves no clients. In a quiet cluster nobody would write that entry.
@@ -580,13 +570,9 @@ export class ReadyLoop {
   /** Sends the entries that the member lacks, or the store if that takes less. */
   #sendSnapshot(message: Message): void {
     const { to } = message;
-    const keptLog = this.#keepsLog;
-    if (!keptLog) this.#sendingFromBytes = this.#appliedBytes;
-    this.#sendingSnapshots++;
     const after = this.#options.log.history === undefined ? 0 : (this.#raft.status().progress.get(to)?.endsAt ?? 0);
-    // A member that has just got the store needs only what was written since.
-    const isRecent = keptLog && after >= (this.#storeSent.get(to) ?? Infinity);
-    if (after === 0 || !(isRecent || this.#isLogShorter(after))) return this.#sendStore(message);
+    this.#retention.begin(to, { after, appliedBytes: this.#appliedBytes, nowMs: this.#clock.mono() });
+    if (after === 0 || !(this.#retention.hasRecentStore(to, after) || this.#isLogShorter(after))) return this.#sendStore(message);
     void this.#logSender.send(to, after).then((isDone) => {
       if (this.#stopped) return;
       if (isDone) this.reportSnapshot(to, true);
@@ -608,7 +594,7 @@ export class ReadyLoop {
    */
   #sendStore(message: Message): void {
     const { transport } = this.#options;
-    this.#storeSent.set(message.to, message.snapshot?.metadata?.index ?? 0);
+    this.#retention.sendsStore(message.to, { index: message.snapshot?.metadata?.index ?? 0, appliedBytes: this.#appliedBytes });
     const asRows = (): void => {
       this.#rowsSentTo.add(message.to);
       const view = this.#options.backend().view();
@@ -838,15 +824,12 @@ export class ReadyLoop {
           this.#snapshotIndex = Math.max(this.#snapshotIndex, index);
           this.#savingOwnSnapshot = false;
           logger.info('saved snapshot to disk', { 'snapshot-index': index });
-          if (!this.#keepsLog || this.#appliedBytes - this.#sendingFromBytes > (log.freeBytes?.() ?? 0)) log.release(index);
+          // What is kept for other members may be as large as the space that is still free.
+          const sinceBytes = this.#appliedBytes - (log.freeBytes?.() ?? 0);
+          log.release(Math.min(index, this.#retention.neededAfter(this.#clock.mono(), sinceBytes)));
         });
       });
     });
-  }
-
-  /** Whether a member gets a store, or has just got one, and will need the entries after it. */
-  get #keepsLog(): boolean {
-    return this.#sendingSnapshots > 0 || this.#clock.mono() < this.#keepLogUntil;
   }
 
   /**
@@ -865,12 +848,12 @@ export class ReadyLoop {
     this.#compactedAtBytes = this.#appliedBytes;
     const cuts = this.#cuts;
     cuts.push({ index: this.#applied, bytes: this.#appliedBytes });
-    const keeps = this.#keepsLog;
+    const neededAfter = this.#retention.neededAfter(this.#clock.mono());
     const alone = this.#raft.isLone;
     // A member without peers keeps entries for a member that may be added. If the first ones are
     // already gone, that member needs a snapshot anyway.
-    let upTo = keeps ? 0 : this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries);
-    const kept = keeps ? keptLogBytesWhileSending : alone ? keptLogBytesAlone : keptLogBytes;
+    let upTo = Math.min(neededAfter, this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries));
+    const kept = neededAfter < Infinity ? keptLogBytesWhileSending : alone ? keptLogBytesAlone : keptLogBytes;
     let passed = 0;
     while (passed < cuts.length && this.#appliedBytes - (cuts[passed] as { bytes: number }).bytes >= kept) passed++;
     if (passed > 0) upTo = Math.max(upTo, (cuts[passed - 1] as { index: number }).index);

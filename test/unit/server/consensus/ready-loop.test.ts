@@ -503,7 +503,7 @@ describe('snapshots', () => {
     expect(steps.at(-1)).toBe(`report 2 ${ok}`);
     // There is another one.
     expect(compacted()).toEqual([]);
-    loop.reportSnapshot(3n, ok);
+    loop.reportSnapshot(2n, ok);
     now += 29_999;
     expect(compacted()).toEqual(ok ? [] : ['compact 550']);
     now += 1;
@@ -827,7 +827,7 @@ describe('what the log in memory keeps', () => {
     [instant, free] = [true, 10];
     send();
     cuts(3, 1);
-    expect([loop.snapshotIndex, steps.filter((step) => step.startsWith('release'))]).toEqual([3, []]);
+    expect([loop.snapshotIndex, steps.filter((step) => step.startsWith('release'))]).toEqual([3, ['release 0']]);
     free = 5;
     cuts(6, 1, 4);
     expect(steps).toContain('release 6');
@@ -835,6 +835,18 @@ describe('what the log in memory keeps', () => {
     loop.reportSnapshot(2n, false);
     cuts(9, 1, 7);
     expect(steps).toContain('release 9');
+  });
+
+  it('stays on the disk only since the last attempt, for a member that refuses every store', () => {
+    build({ snapshotCount: 2 });
+    [instant, free] = [true, Infinity];
+    for (let applied = 0; applied < 12; applied += 3) {
+      readies.push(ready({ token: 0, messages: [{ ...message(MessageType.MsgSnap), snapshot: snapshot(applied) }] }));
+      turn();
+      cuts(applied + 3, 1, applied + 1);
+      expect(steps).toContain(`release ${applied}`);
+      loop.reportSnapshot(2n, false);
+    }
   });
 
   it.each([
