@@ -69,7 +69,6 @@ export class CurrentStore {
     this.#options = options;
     this.#disk = new MeteredDisk(options.server.disk, options.server.clock, options.metrics.committed);
     const store = this.#open();
-    refuseDamage(store, options.server.config.name);
     this.damagedAtOpen = store.damagedAtOpen;
     this.#store = store;
     this.slot = new BackendSlot(store);
@@ -79,10 +78,11 @@ export class CurrentStore {
     return this.#store;
   }
 
+  /** @throws like the constructor */
   #open(): LogBackend {
     const { server, paths, onFatal, times } = this.#options;
     const { config, clock, log } = server;
-    return openBackend({
+    const store = openBackend({
       ...defaultBackendOptions,
       cacheBytes: config.backendCacheBytes,
       openSegmentsMax: openSegmentsFor(server.figures?.maxFds() ?? 0),
@@ -98,6 +98,8 @@ export class CurrentStore {
       opensDamaged: true,
       onCommit: () => times?.save(),
     });
+    refuseDamage(store, config.name);
+    return store;
   }
 
   /** Replaces the store by the database of a raft snapshot. Calls `swapped` in the same turn. */

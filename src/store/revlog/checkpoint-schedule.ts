@@ -198,6 +198,7 @@ export class CheckpointSchedule {
         generation: f.header.generation,
         deadBytes: f.deadBytes,
         bitmaps: [...f.bitmaps],
+        ...(f.unplacedDead === undefined ? {} : { unplacedDead: [...f.unplacedDead.revisions] }),
       })),
       tail: { rows, rowBytes, firstMain, firstSub, lastMain, lastSub },
       firstReplacing: state.firstReplacing,

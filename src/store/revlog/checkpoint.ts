@@ -37,6 +37,8 @@ export interface CheckpointFile {
   readonly generation: number;
   readonly deadBytes: number;
   readonly bitmaps: readonly number[];
+  /** See `UnplacedDead.revisions`; absent if there are none. Earlier releases ignore it. */
+  readonly unplacedDead?: readonly number[];
 }
 
 /** Row statistics of the last segment, which has no trailer yet. */

@@ -6,6 +6,7 @@ import type { IndexVersion } from '../index/version-cell.ts';
 import type { LogFile } from './log-file.ts';
 import type { LogStore } from './log-store.ts';
 import { isPlaceOf } from './salvage.ts';
+import { UnplacedDead } from './unplaced-dead.ts';
 
 export class DeadRows {
   readonly #log: LogStore;
@@ -37,6 +38,13 @@ export class DeadRows {
     this.#damaged.delete(path);
   }
 
+  /** Lets rewrites try all damaged segments again, since a read error may have gone away. @returns their paths */
+  forgetDamage(): Set<string> {
+    const paths = new Set(this.#damaged.keys());
+    this.#damaged.clear();
+    return paths;
+  }
+
   /** Marks the row of a version that was just removed from the index. */
   mark(v: IndexVersion): void {
     const file = this.#log.fileOf(v.segment);
@@ -54,13 +62,13 @@ export class DeadRows {
     if (offset !== undefined) {
       this.#log.markDead(file, offset, v.size);
       if (this.#damaged.get(file.path) === offset) this.#damaged.delete(file.path);
-    }
+    } else if ((file.unplacedDead ??= new UnplacedDead()).add(v.main, v.sub)) file.deadBytes += v.size;
     this.#log.killsSince?.push(v.main, v.sub);
   }
 
   /**
    * Handles a damaged row that should be marked as dead. The row is no longer needed, so the work
-   * continues. If the row cannot be recognised, its segment stays as it is.
+   * continues. If the row cannot be recognised, its segment is not rewritten for now.
    * @returns the error, which has the row's key if that can still be read
    */
   leaveDamaged(error: unknown): CorruptError {

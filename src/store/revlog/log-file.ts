@@ -18,6 +18,7 @@ import {
 } from './format.ts';
 import type { RowCopier } from './row-copier.ts';
 import type { SegmentReaders } from './segment-readers.ts';
+import type { UnplacedDead } from './unplaced-dead.ts';
 
 /**
  * Approximate distance in bytes between two entries of the directory, so that reading one page
@@ -181,6 +182,8 @@ export class LogFile {
    * there.
    */
   bitmaps: number[] = [];
+  /** Dead rows without a mark; undefined if there are none. */
+  unplacedDead: UnplacedDead | undefined;
   #directory: RowDirectory | undefined;
   /**
    * What stays in memory of a directory that was dropped: some revisions, each with the number of its

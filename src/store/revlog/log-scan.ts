@@ -40,6 +40,8 @@ export class LogSnapshot {
   /** Milliseconds of the monotonic clock. */
   idleSince: number;
   readonly #bits = new Map<LogFile, (Uint8Array | undefined | null)[]>();
+  /** Number of unplaced dead rows in the files that have any; undefined if none has. */
+  #unplacedCounts: Map<LogFile, number> | undefined;
   /** Why the snapshot was invalidated; undefined while it is valid. */
   #expired: string | undefined;
   #users = 1;
@@ -48,6 +50,8 @@ export class LogSnapshot {
     this.#store = store;
     this.idleSince = bornAt;
     this.files = store.files.map((file) => ({ file, end: file.end }));
+    for (const file of store.files)
+      if (file.unplacedDead !== undefined) (this.#unplacedCounts ??= new Map()).set(file, file.unplacedDead.count);
   }
 
   /** Registers another scan of the same snapshot. */
@@ -92,6 +96,14 @@ export class LogSnapshot {
     if (kept[stretch] === undefined) kept[stretch] = this.#store.copyBits(file, stretch) ?? null;
   }
 
+  /** Whether the row that begins at `b[at]`, and at `offset` in its file, is dead. */
+  isDeadRow(file: LogFile, offset: number, b: Buffer, at: number): boolean {
+    if (this.isDead(file, offset)) return true;
+    const count = this.#unplacedCounts?.get(file);
+    return count !== undefined && file.unplacedDead?.has(rowMain(b, at), rowSub(b, at), count) === true;
+  }
+
+  /** Whether the row at this offset has the mark of a dead one. */
   isDead(file: LogFile, offset: number): boolean {
     const kept = this.#bits.get(file);
     if (kept !== undefined) {
@@ -207,7 +219,7 @@ export class LogScan implements RowScan {
       }
       const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
       const main = isRow(type) ? rowMain(b, at) : undefined;
-      const isSkipped = main === undefined || main < this.#from || this.#snapshot.isDead(file, this.#blockStart + at);
+      const isSkipped = main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
       const isWanted = !isSkipped && main < this.#to;
       // Check every record that `next` would not return: its length or type may hide other rows.
       if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !recordIsSound(b, at, b.length)) {

@@ -327,6 +327,8 @@ export class LogStore {
         this.#recordAt = 0;
         if (file.read(b, offset) === size && isRowOf(b, 0, size, main, sub)) return b;
       }
+      // The next read may succeed.
+      this.#aheadFile = undefined;
       throw new CorruptError({ path: file.path, offset, size, what: `row ${main}.${sub} with a wrong checksum`, revision: { main, sub } });
     }
     const found = this.findIn(file, main, sub);
@@ -463,6 +465,8 @@ export class LogStore {
     const sound = soundRow(b, main, sub);
     if (sound >= 0) return { bytes: b, at: sound, offset: from + sound, size: b.readUInt32LE(sound + 4) };
     const { key } = damagedRow(b, at, { from: main, to: main });
+    // The next read may succeed.
+    this.#searched = undefined;
     throw new CorruptError({ path: file.path, offset: from + at, what: 'record with a wrong checksum', revision: { main, sub }, key });
   }
 

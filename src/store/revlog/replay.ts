@@ -42,6 +42,7 @@ import { RevisionSet } from './revision-set.ts';
 import { sharedBatchBytes, type SegmentRows } from './segment-rows.ts';
 import { type ReadPart, SharedSegments } from './shared-segments.ts';
 import type { StoreParts } from './store-parts.ts';
+import { UnplacedDead } from './unplaced-dead.ts';
 import { withoutWrongByte } from './wrong-byte.ts';
 
 /** Interval between log lines about the progress of a new index, ms. */
@@ -114,6 +115,7 @@ export class Replay {
       if (now !== undefined && now.first === f.first && now.last === f.last && now.header.generation === f.generation) {
         now.bitmaps = [...f.bitmaps];
         now.deadBytes = f.deadBytes;
+        if (f.unplacedDead !== undefined) now.unplacedDead = new UnplacedDead(f.unplacedDead);
       } else for (const page of f.bitmaps) if (page !== 0) pages.free(page);
     }
     for (const f of log.files) {
@@ -226,12 +228,18 @@ export class Replay {
     if (options.opensDamaged === true && this.#lostUpTo === 0) this.#recount();
   }
 
-  /** Earlier damage can have changed the number of rows. Snapshots fail while the store counts another one. */
+  /**
+   * Earlier damage can have changed the number of rows. That is reported like a damaged row, since the
+   * keys may differ from those of other members. Snapshots fail while the store counts another number.
+   */
   #recount(): void {
     const { state, options, dir } = this.#parts;
     if (state.liveRows === this.#versions) return;
     const fields = { path: dir, rows: this.#versions, counted: state.liveRows };
     options.log.error('the revision log has other rows than the store counted; keys may be missing, or deleted ones back', fields);
+    const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;
+    // Rows that are known to be damaged may explain it, and can be repaired.
+    if (this.damaged.length === 0) this.damaged.push(new CorruptError({ path: dir, offset: 0, what }));
     state.liveRows = this.#versions;
   }
 

@@ -130,14 +130,16 @@ export class RewriteSchedule {
     }
   }
 
-  /** Rewrites every finished segment that has dead rows. */
+  /** Rewrites every finished segment that has dead rows. One that was known to be damaged, and still is, is skipped. */
   async rewriteEverything(): Promise<void> {
-    if (this.#groups('defragmentation', Infinity).length === 0) return;
-    try {
-      await this.#rewriteAll('defragmentation');
-    } catch (error) {
-      this.#failed(error);
-      throw error;
+    const damaged = this.#parts.dead.forgetDamage();
+    while (this.#groups('defragmentation', Infinity).length > 0) {
+      try {
+        return await this.#rewriteAll('defragmentation');
+      } catch (error) {
+        this.#failed(error);
+        if (!(error instanceof CorruptError && damaged.delete(error.path))) throw error;
+      }
     }
   }
 

@@ -175,7 +175,7 @@ class Rewrite {
       const type = b[at + 8] as number;
       if (isRow(type)) {
         this.#rows++;
-        if (!this.#job.snapshot.isDead(file, start + at)) {
+        if (!this.#job.snapshot.isDeadRow(file, start + at, b, at)) {
           b.copy(out, used, at, at + size);
           this.#out.noteRow(rowMain(b, at), rowSub(b, at), this.#out.end + used, size);
           used += size;

@@ -1,10 +1,11 @@
 // Whatever is damaged, each reader gives the right answer or reports the damage.
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { CorruptError } from '../../../../src/store/backend.ts';
-import { BoltSnapshot, RowCountError } from '../../../../src/store/bbolt/bolt-snapshot.ts';
+import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { isRow, recordType, rowMain } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
+import { UnplacedDead } from '../../../../src/store/revlog/unplaced-dead.ts';
 import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
@@ -218,31 +219,74 @@ describe('a snapshot', { timeout: 60_000 }, () => {
     const snapshot = new BoltSnapshot({ view: store.open().view(), clock: store.clock });
     await expect(settle(store.clock, snapshot.totalBytes())).rejects.toThrow(CorruptError);
   });
+});
 
-  it('fails while the log has other rows than the store counts, until the index is built anew', async () => {
+describe('a read error that goes away', () => {
+  /** Row 28 of a rewritten segment dies while its place cannot be read. */
+  function killUnreadable(): { readonly store: Store; readonly backend: LogBackend } {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
-    // The place of this row is unknown, so it cannot be marked as dead.
-    backend.kill(keyOf(28), { main: 28, sub: 0 });
+    // With a dead row of its own, the segment with the kill records is rewritten, too, and drops them.
+    for (const main of [80, 81])
+      backend.append({ main, sub: 0, tombstone: false, key: keyOf(main), kv: kvBytes(keyOf(main), main, value, 0n), lease: 0n });
+    for (const main of [28, 80]) backend.kill(keyOf(main), { main, sub: 0 });
+    backend.setConsistentIndex(81, 1);
     recover();
-    await expect(store.snapshot(backend)).rejects.toThrow(RowCountError);
-    await settle(store.clock, backend.close());
-    const anew = store.openWithoutIndex();
-    await store.snapshot(anew);
-    expect(scan(anew).rows).toEqual(live.filter((main) => main !== 28));
-  });
+    return { store, backend };
+  }
+  const left = [...live.filter((main) => main !== 28), 81];
 
-  it('succeeds with a new index, also if a rewrite has kept a row that was not marked as dead', async () => {
-    const store = new Store(rewritten);
-    const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
-    const backend = store.open();
-    for (const main of [28, 64]) backend.kill(keyOf(main), { main, sub: 0 });
-    recover();
+  it('leaves a row dead that was compacted meanwhile, also after a restart, a rewrite and a new index', async () => {
+    const { store, backend } = killUnreadable();
+    const expected = await store.snapshot(backend);
+    expect(scan(backend).rows).toEqual(left);
     await settle(store.clock, backend.close());
     const next = store.open();
+    expect((await store.snapshot(next)).equals(expected)).toBe(true);
     await settle(store.clock, next.defragment());
+    expect(next.stats.deadBytes).toBe(0);
     await settle(store.clock, next.close());
-    await store.snapshot(store.openWithoutIndex());
+    const rebuilt = store.openWithoutIndex();
+    expect([scan(rebuilt).rows, rebuilt.damagedAtOpen]).toEqual([left, []]);
+  });
+
+  it('does not hide that row from an earlier view', () => {
+    const store = new Store(rewritten);
+    const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
+    const backend = store.open();
+    backend.kill(keyOf(26), { main: 26, sub: 0 });
+    const earlier = backend.scan(26, 29);
+    backend.kill(keyOf(28), { main: 28, sub: 0 });
+    recover();
+    expect([earlier.next()?.main, earlier.next()?.main]).toEqual([27, 28]);
+  });
+
+  it('does not keep a defragmentation from the segment', async () => {
+    const { store, backend } = killUnreadable();
+    await settle(store.clock, backend.defragment());
+    expect([backend.stats.deadBytes, scan(backend).rows]).toEqual([0, left]);
+  });
+
+  it('is not repeated from memory', () => {
+    const store = new Store(rewritten);
+    const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
+    const backend = store.open();
+    const read = (): Uint8Array => backend.read(backend.latest(keyOf(27)) as NonNullable<ReturnType<LogBackend['latest']>>);
+    expect(read).toThrow(CorruptError);
+    recover();
+    expect(read).not.toThrow();
+  });
+
+  it('is reported by a new index if an earlier release has kept the row', async () => {
+    const forgets = vi.spyOn(UnplacedDead.prototype, 'add').mockReturnValue(false);
+    const { store, backend } = killUnreadable();
+    forgets.mockRestore();
+    await expect(store.snapshot(backend)).rejects.toMatchObject({ code: 'row-count' });
+    await settle(store.clock, backend.defragment());
+    await settle(store.clock, backend.close());
+    const rebuilt = store.openWithoutIndex();
+    expect(rebuilt.damagedAtOpen).toHaveLength(1);
+    await store.snapshot(rebuilt);
   });
 });
