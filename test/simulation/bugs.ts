@@ -16,6 +16,8 @@ import { LogBackend } from '../../src/store/revlog/log-backend.ts';
 import { LogScan, SnapshotExpiredError } from '../../src/store/revlog/log-scan.ts';
 import { RevisionSet } from '../../src/store/revlog/revision-set.ts';
 import { headerRecordBytes, laterVersion } from '../../src/store/revlog/format.ts';
+import { UnplacedDead } from '../../src/store/revlog/unplaced-dead.ts';
+import { LogRetention } from '../../src/server/consensus/log-retention.ts';
 import { WalError } from '../../src/server/wal/errors.ts';
 import { WAL } from '../../src/server/wal/wal.ts';
 import type { Bug } from './cluster.ts';
@@ -609,6 +611,33 @@ export const bugs: readonly Bug[] = [
           }
         };
       }),
+  },
+  {
+    name: 'log-kept-for-a-refusing-member',
+    rule: 'F-2: a member that refuses every snapshot does not fill the disk of its leader',
+    knobs: (knobs) => {
+      const { sizes, ...more } = withSnapshots(knobs);
+      return { ...more, valueBytesMax: 3000, sizes: { ...sizes, walSegmentBytes: 4096, prefersLog: false } };
+    },
+    faults: () => [{ at: 600, kind: 'refusesSnapshots', target: 0, ms: 500, dice: 0 }],
+    // Keeps the whole log during each attempt, and the pause after it.
+    install: () =>
+      replace(LogRetention.prototype, 'neededAfter', (before) => {
+        return function (this: LogRetention, nowMs, sinceBytes) {
+          const index = before.call(this, nowMs, sinceBytes);
+          return sinceBytes === undefined || index === Infinity ? index : 0;
+        };
+      }),
+  },
+  {
+    name: 'unreadable-row-stays-alive',
+    rule: 'F-7: a row that is compacted while it cannot be read stays dead',
+    knobs: (knobs) => {
+      const { sizes, ...more } = withRewrites(withThree(knobs));
+      return { ...more, keys: 100, sizes: { ...sizes, hashedKeysMax: -1 } };
+    },
+    faults: every('readError', 50, 1),
+    install: () => replace(UnplacedDead.prototype, 'add', () => () => false),
   },
   {
     name: 'proposed-twice',

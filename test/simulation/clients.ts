@@ -3,7 +3,7 @@ import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../src/
 import { Compare_CompareResult, Compare_CompareTarget } from '../../src/api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../src/api/gen/methods.ts';
 import type { Init } from '../../src/api/proto-io.ts';
-import { Code, RpcError, type Status } from '../../src/api/status.ts';
+import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
 import type { ClusterMember } from '../../src/server/membership/cluster.ts';
 import type { ClientStream } from '../../src/wire/channel.ts';
@@ -302,6 +302,10 @@ export class KvClient {
     else this.#history.counts.refused++;
     // etcd has no better code for a proposal that raft did not take.
     const dropped = code === Code.Unknown && error?.message.includes('raft proposal dropped') === true;
+    // A transaction takes effect although a row of its answer cannot be read.
+    const isUnread =
+      error?.status.message === errors.damagedRow.message && this.#caller.cluster.machines.some((m) => m.disk.struck.readError > 0);
+    if (isUnread) return;
     if (code === Code.Internal || code === Code.DataLoss || (code === Code.Unknown && !dropped))
       this.#caller.world.fail(`a request failed: ${error?.message ?? ''}`);
   }

@@ -64,6 +64,7 @@ export class Cluster {
     lastOnes: 0,
     takeOvers: 0,
     sickFiles: 0,
+    snapshotsRefused: 0,
     forgotten: 0,
     forgottenStops: 0,
     snapshotsSent: 0,

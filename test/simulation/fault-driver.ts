@@ -4,6 +4,7 @@ import { QuietFaults, housekeepingOf, laterFormat, loseIndex, touchDatabase } fr
 import type { Fault } from './knobs.ts';
 import type { Machine } from './machine.ts';
 import { Operator } from './operator.ts';
+import { TransientReadErrors } from './transient-read-errors.ts';
 
 /** A machine that went down by itself comes back after this. */
 const restartMs = 500;
@@ -17,6 +18,7 @@ export class FaultDriver {
   readonly #faults: readonly Fault[];
   readonly operator: Operator;
   readonly #quiet: QuietFaults;
+  readonly #readErrors = new TransientReadErrors();
   #healed = false;
 
   constructor(cluster: Cluster, faults: readonly Fault[]) {
@@ -155,6 +157,15 @@ export class FaultDriver {
         machine.disk.sick = { matches: housekeepingOf(machine.disk), code: fault.dice % 2 === 0 ? 'ENOSPC' : 'EIO' };
         world.after(fault.ms * 3, () => (machine.disk.sick = undefined));
         return;
+      case 'refusesSnapshots':
+        // It falls behind first, so that it needs one.
+        machine.die('process');
+        this.#restartIn(machine, fault.ms);
+        machine.refusesSnapshots = true;
+        return;
+      case 'readError':
+        this.#readErrors.begin(machine, fault.ms * 3, fault.dice % 2 === 1);
+        return;
       case 'emptied':
       case 'olderCopy':
         this.#quiet.forget(fault.dice, fault.kind === 'olderCopy');
@@ -259,6 +270,8 @@ export class FaultDriver {
     for (const m of cluster.live) {
       m.disk.crashAt = undefined;
       m.disk.sick = undefined;
+      m.disk.failsRead = undefined;
+      m.refusesSnapshots = false;
       Object.assign(m.disk.faults, { syncError: 0, writeError: 0, stall: 0, latencyMinMs: 0, latencyMeanMs: 0, freeBytes: 2 ** 40 });
       if (m.process === undefined) this.#restartIn(m, 1);
     }

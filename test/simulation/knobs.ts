@@ -57,6 +57,8 @@ export const faultKinds = [
   'downToOne',
   'emptied',
   'olderCopy',
+  'refusesSnapshots',
+  'readError',
 ] as const;
 /** How often each is drawn beside the others. */
 const weights: Partial<Record<FaultKind, number>> = {
@@ -80,6 +82,8 @@ const rareKinds: Shares = {
   downToOne: 0.05,
   emptied: 0.05,
   olderCopy: 0.05,
+  refusesSnapshots: 0.1,
+  readError: 0.15,
 };
 /** Share of seeds that run for long enough that files are purged, with as few kept as can be. */
 const longShare = 0.03;

@@ -10,6 +10,7 @@ import { DataRefused } from '../../src/server/bootstrap/data-dir.ts';
 import { buildConfig } from '../../src/server/config/build-config.ts';
 import { readOptions } from '../../src/server/config/options.ts';
 import { MemberRemoved, type RunningServer, startServer, type StorageSizes } from '../../src/server/server.ts';
+import { CorruptError } from '../../src/store/backend.ts';
 import type { InProcessChannel } from '../../src/wire/in-process.ts';
 import { SimCrash, SimDisk } from './sim-disk.ts';
 import { adoptFirst } from './comebacks.ts';
@@ -98,6 +99,8 @@ export class Machine {
   lateErrorsUntil = 0;
   /** Set: the process has to end by itself, and this runs when it has. */
   stopsFor: ((process: Process, error: unknown) => void) | undefined;
+  /** It answers every snapshot as a member without disk space does. */
+  refusesSnapshots = false;
   /** An orderly stop leaves etcd's database file. */
   leavesFile = false;
   readonly #flags: readonly string[];
@@ -230,6 +233,9 @@ export class Machine {
       if (this.memberId !== undefined && cluster.oracle.removed.has(this.memberId)) cluster.removedHimself(this);
       else cluster.refused(this, error, `${text}, but nobody has removed it`);
     } else if (error instanceof DiskError && (this.diskFaulty || world.now < this.lateErrorsUntil)) {
+      cluster.counts.diskStops++;
+    } else if (error instanceof CorruptError && this.disk.failsRead?.(error.path) === true) {
+      // Without a segment's directory, the member cannot tell which rows to fetch. Its next start reads it again.
       cluster.counts.diskStops++;
     } else if (error instanceof BootstrapError && this.joining && process.server === undefined) {
       cluster.counts.failedJoins++;

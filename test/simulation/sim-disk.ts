@@ -140,6 +140,8 @@ export class SimDisk implements Disk {
   readonly random: Random;
   readonly faults: DiskFaults;
   sick: SickFiles | undefined;
+  /** Asked before each read of a file: whether it fails with EIO. The content is not affected. */
+  failsRead: ((path: string) => boolean) | undefined;
   #root = new SimDir(0o755);
   #changes: NameChange[] = [];
   /** Changing operations so far: creations, writes, truncations, syncs, renames, unlinks. */
@@ -151,7 +153,19 @@ export class SimDisk implements Disk {
   /** Goes up with every crash; handles of an earlier one are dead. */
   epoch = 0;
   /** How often each fault struck. */
-  readonly struck = { writeError: 0, syncError: 0, readFlip: 0, misdirect: 0, noSpace: 0, stall: 0, torn: 0, lost: 0, kept: 0, sick: 0 };
+  readonly struck = {
+    writeError: 0,
+    syncError: 0,
+    readFlip: 0,
+    misdirect: 0,
+    noSpace: 0,
+    stall: 0,
+    torn: 0,
+    lost: 0,
+    kept: 0,
+    sick: 0,
+    readError: 0,
+  };
 
   constructor(options: SimDiskOptions) {
     this.clock = options.clock;
@@ -241,6 +255,11 @@ export class SimDisk implements Disk {
     const bytes = new Uint8Array(node.durable.length);
     node.durable.read(bytes, 0);
     return bytes;
+  }
+
+  isLocked(path: string): boolean {
+    const node = this.#find(path);
+    return node instanceof SimInode && node.lockedBy !== undefined;
   }
 
   // The seam.
@@ -391,6 +410,10 @@ export class SimDisk implements Disk {
 
   read(node: SimInode, path: string, into: Uint8Array, position: number): number {
     this.#refuse('read', path);
+    if (this.failsRead?.(path) === true) {
+      this.struck.readError++;
+      throw new DiskError({ code: 'EIO', op: 'read', path });
+    }
     const n = node.current.read(into, position);
     if (n !== 0 && this.#strikes('readFlip')) {
       const at = this.random.u32() % n;

@@ -33,6 +33,7 @@ import type { Timer } from '../../src/base/clock.ts';
 import { DiskError, type DiskThread } from '../../src/base/disk.ts';
 import type { HttpRequest } from '../../src/wire/http.ts';
 import type { Machine, Process } from './machine.ts';
+import { RefusedSnapshots } from './refused-snapshots.ts';
 
 const snapDir = 'data/member/snap';
 /** As the sender of the peer room. */
@@ -42,6 +43,8 @@ const resendMs = 1000;
 const questionTimeoutMs = 7000;
 /** Between two dials of a stream that a peer has closed. The peer room's own is shorter, which nothing here depends on. */
 const redialMs = 500;
+/** Pause after a member has refused a snapshot for lack of space. The real one is 5 s, as long as a whole run. */
+const refusedRetryMs = 300;
 
 export class SimPeers implements PeerTransport, RemoteClusterSource {
   readonly #process: Process;
@@ -54,10 +57,12 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   #thread: DiskThread | undefined;
   #uploads = 0;
   #inbox: StoreInbox | undefined;
+  readonly #refused: RefusedSnapshots;
   #reader: DiskThread | undefined;
 
   constructor(process: Process) {
     this.#process = process;
+    this.#refused = new RefusedSnapshots(process);
   }
 
   bind(server: RunningServer): void {
@@ -151,6 +156,12 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   /** Some machines have an older release, which does not know the question. */
   sendStore(to: MemberId, source: StoreSource): void {
     const target = this.#cluster.machineOf(to);
+    const isRefused = target?.refusesSnapshots === true && this.#reaches(to);
+    this.#refused.sent(target?.number ?? -1, isRefused);
+    if (isRefused) {
+      this.#cluster.counts.snapshotsRefused++;
+      return void this.#process.clock.after(refusedRetryMs, () => this.#report(to, false));
+    }
     const isOld = this.#cluster.knobs.storeFiles !== true || target === undefined || target.number % 4 === 3;
     if (isOld || !this.#reaches(to)) return source.asRows();
     const tellHeld = (_: RunningServer, answer: (held: HeldFiles) => void): void => {

@@ -8,6 +8,7 @@ import { guardGlobals } from './guard.ts';
 import { LeaseClient, LeaseRule } from './leases.ts';
 import { WatchClient } from './watchers.ts';
 import { World } from './world.ts';
+import type { Backend } from '../../src/store/backend.ts';
 import { bareRevision, peerHashOf } from '../../src/server/consensus/peer-transport.ts';
 
 export interface RunResult {
@@ -192,6 +193,7 @@ async function compareHashes(cluster: Cluster): Promise<void> {
     const member = machine.process?.server?.member;
     if (machine.process === undefined || member === undefined) continue;
     oracle.checkVoters(machine.process);
+    checkRowCount(cluster, machine.name, member.backend);
     // Clocks that are set forth and back make any time right.
     if (cluster.counts.wallJumps === 0) cluster.counts.timesKnown += oracle.checkTimes(machine.process);
     if (member.kv.currentRev !== model.rev) world.fail(`${machine.name} ends at revision ${member.kv.currentRev}, not at ${model.rev}`);
@@ -204,6 +206,17 @@ async function compareHashes(cluster: Cluster): Promise<void> {
   if (new Set(hashes.values()).size > 1)
     world.fail(`members hash to different values: ${[...hashes].map(([n, h]) => `${n} ${h}`).join(', ')}`);
   for (const h of hashes.values()) world.mix(h);
+}
+
+/** A snapshot fails unless a view has as many rows as it counts. */
+function checkRowCount({ world }: Cluster, name: string, backend: Backend): void {
+  const view = backend.view();
+  const rows = view.rows();
+  let count = 0;
+  while (rows.next() !== undefined) count++;
+  rows.close();
+  view.release();
+  if (count !== view.rowCount) world.fail(`${name} has ${count} rows, but counts ${view.rowCount}`);
 }
 
 function diskCounts(cluster: Cluster): Record<string, number> {
