@@ -41,8 +41,8 @@ const found: Readonly<Record<string, number>> = {
   'housekeeping-needs-room': 1,
   'bad-sector-under-the-index': 1,
   'snapshot-above-the-log': 12,
-  'log-kept-for-a-refusing-member': 1,
-  'unreadable-row-stays-alive': 1,
+  'log-kept-for-a-refusing-member': 2,
+  'unreadable-row-stays-alive': 2,
   'proposed-twice': 1,
 };
 const seedsBefore = 2;
