@@ -69,7 +69,7 @@ export default defineConfig({
   },
   test: {
     pool: 'forks',
-    setupFiles: ['register-type-stripping', 'loopback-only', 'clean-up'].map((name) => path(`test/support/${name}.ts`)),
+    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts'].map((name) => path(`test/support/${name}`)),
     projects: (['isolated', 'mocking', 'shared'] as const).map(project),
     sequence: { sequencer: LongestFirst },
     // A busy machine may need this long for a condition to hold.

@@ -7,7 +7,8 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
-import { Cluster, cpuSeconds, node, sleep, top } from './members.mjs';
+import { sleep } from '../support/wait.mjs';
+import { Cluster, cpuSeconds, node, top } from './members.mjs';
 
 const { values: flags } = parseArgs({
   options: {

@@ -3,8 +3,9 @@
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
+import { sleep } from '../support/wait.mjs';
 import { library, quantile, tool } from './loads.mjs';
-import { sleep, top } from './members.mjs';
+import { top } from './members.mjs';
 
 const putsPerSecond = 2000;
 const keysPut = 10_000;

@@ -2,7 +2,8 @@
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { bin, cpuSeconds, sleep, top } from './members.mjs';
+import { sleep } from '../support/wait.mjs';
+import { bin, cpuSeconds, top } from './members.mjs';
 
 export const median = (values) => values.slice().sort((a, b) => a - b)[Math.floor(values.length / 2)];
 

@@ -6,10 +6,10 @@ import https from 'node:https';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../support/free-ports.mjs';
+import { sleep } from '../support/wait.mjs';
 
 export const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 export const bin = join(top, '.cache/reference/bin');
-export const sleep = (ms) => new Promise((r) => setTimeout(r, ms));
 /** A single executable to be measured instead of the checkout. */
 const { TSETCD_PROGRAM: single } = process.env;
 /** The Node that runs the checkout. */

@@ -4,7 +4,8 @@ import { spawn } from 'node:child_process';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { bin, Cluster, sleep, top } from './members.mjs';
+import { sleep } from '../support/wait.mjs';
+import { bin, Cluster, top } from './members.mjs';
 
 const { values: flags } = parseArgs({
   options: {

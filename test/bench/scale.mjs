@@ -5,8 +5,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { sleep } from '../support/wait.mjs';
 import { beside, etcdctl, library, tool } from './loads.mjs';
-import { Cluster, sleep, top } from './members.mjs';
+import { Cluster, top } from './members.mjs';
 import { steadyPuts } from './steady-puts.mjs';
 
 const value = randomBytes(512).toString('hex');

@@ -1,6 +1,6 @@
 // Puts at a fixed rate, by Node's own HTTP/2. The client library would take half a processor for 2,000 a second, and delay the probes in its process.
 import { connect } from 'node:http2';
-import { sleep } from './members.mjs';
+import { sleep } from '../support/wait.mjs';
 
 const tickMs = 5;
 /** Puts that wait for their answers. A member that leaves more gets fewer a second, which the result shows. */

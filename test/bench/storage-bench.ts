@@ -16,6 +16,7 @@ import { silentLog } from '../../src/base/log.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { defaultBackendOptions, openBackend } from '../../src/store/revlog/log-backend.ts';
 import type { LogBackend } from '../../src/store/revlog/log-backend.ts';
+import { nextTurn } from '../support/wait.mjs';
 
 const [phase = 'all', rowsText = '1000000', dirArg] = process.argv[2]?.match(/^\d+$/)
   ? ['all', ...process.argv.slice(2)]
@@ -68,7 +69,6 @@ const cpuMs = (): number => {
   return (u.user + u.system) / 1000;
 };
 
-const turn = (): Promise<void> => new Promise((r) => setImmediate(r));
 /** CPU of the event loop's thread so far, ms. */
 const loopMs = (): number => Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
 
@@ -118,9 +118,9 @@ async function load(dir: string): Promise<void> {
     spent += loopMs() - t;
     last = performance.now();
     lastCpu = loopMs();
-    await turn();
+    await nextTurn();
     watchLoop();
-    while (b.unwrittenBytes > 64 << 20) await turn();
+    while (b.unwrittenBytes > 64 << 20) await nextTurn();
   }
   const used = process.cpuUsage(cpu);
   console.log(
@@ -207,9 +207,9 @@ async function churn(dir: string): Promise<void> {
       spent += loopMs() - t;
       last = performance.now();
       lastCpu = loopMs();
-      await turn();
+      await nextTurn();
       watchLoop();
-      while (b.unwrittenBytes > 64 << 20) await turn();
+      while (b.unwrittenBytes > 64 << 20) await nextTurn();
     }
     const used = process.cpuUsage(cpu);
     return `${((spent / count) * 1000).toFixed(2)} µs CPU a row in the calls, ${((used.user + used.system) / count).toFixed(2)} µs CPU all threads; ${longest()}`;
@@ -224,7 +224,7 @@ async function churn(dir: string): Promise<void> {
   let done = false;
   const watching = (async () => {
     while (!done) {
-      await turn();
+      await nextTurn();
       watchLoop();
     }
   })();

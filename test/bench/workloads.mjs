@@ -2,9 +2,10 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { sleep } from '../support/wait.mjs';
 import { catchUp } from './catch-up.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
-import { bin, node, sleep, top } from './members.mjs';
+import { bin, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
 import { scale } from './scale.mjs';
 

@@ -1,15 +1,15 @@
 // `node test/bench/writers.mjs ENDPOINTS CLIENTS PAUSE_MS`: what `load writers` (test/reference/load) does, by our own client library.
 import { connect, EtcdError } from '../../dist/client.js';
+import { sleep } from '../support/wait.mjs';
 
 const [endpoints, clients, pauseMs] = [process.argv[2].split(','), Number(process.argv[3]), Number(process.argv[4])];
 const errors = {};
 let done = 0;
 let longestMs = 0;
 let over = false;
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 async function write(client, name) {
-  await pause((pauseMs * name) / clients);
+  await sleep((pauseMs * name) / clients);
   for (let i = 0; !over; i++) {
     const begun = performance.now();
     try {
@@ -21,7 +21,7 @@ async function write(client, name) {
       errors[text] = (errors[text] ?? 0) + 1;
     }
     longestMs = Math.max(longestMs, Math.round(performance.now() - begun));
-    await pause(pauseMs);
+    await sleep(pauseMs);
   }
 }
 
@@ -29,7 +29,7 @@ const all = Array.from({ length: clients }, () => connect({ endpoints, requestTi
 // Connections are made before anything is measured.
 await Promise.all(
   all.map(async (client, name) => {
-    while (!(await client.put(`writers/${name}`, '').catch(() => undefined))) await pause(pauseMs);
+    while (!(await client.put(`writers/${name}`, '').catch(() => undefined))) await sleep(pauseMs);
   }),
 );
 const writers = all.map(write);

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { serverVersion } from '../../src/base/version.ts';
 import { connect, rpc } from '../../src/client/index.ts';
-import { freePorts, httpGet, oneMember, program, scratch, until } from '../support/member.ts';
+import { freePorts, httpGet, oneMember, program, scratch } from '../support/member.ts';
+import { until } from '../support/wait.mjs';
 
 type One = Awaited<ReturnType<typeof oneMember>>;
 

@@ -1,5 +1,7 @@
-// Runs before each test file, so that this hook comes after those of the file.
-import { afterAll } from 'vitest';
-import { endAll } from './at-end.ts';
+// Runs before each test file, so that these hooks enclose those of the file.
+import { afterAll, afterEach, beforeEach } from 'vitest';
+import { beginTest, endFile, endTest } from './at-end.ts';
 
-afterAll(endAll);
+beforeEach(beginTest);
+afterEach(endTest);
+afterAll(endFile);

@@ -4,8 +4,9 @@
 import { join } from 'node:path';
 import { connect, rpc, type Client } from '../../src/client/index.ts';
 import { atEnd } from './at-end.ts';
-import { freePorts, type MemberOptions, MemberProcess, scratch, until } from './member.ts';
+import { freePorts, type MemberOptions, MemberProcess, scratch } from './member.ts';
 import { PeerNet } from './peer-net.ts';
+import { until } from './wait.mjs';
 
 export type Kind = 'tsetcd' | 'etcd';
 

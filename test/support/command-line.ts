@@ -12,8 +12,9 @@ import { Invocation } from '../../src/commands/cli/invocation.ts';
 import { runProgram } from '../../src/commands/control.ts';
 import { startMember, type EmbeddedMember, type StartMemberOptions } from '../../src/server/embed.ts';
 import { stdin } from '../../src/commands/process/output.ts';
-import { atEnd } from './at-end.ts';
-import { freePorts, until, type Ran } from './member.ts';
+import { atEnd, atTestEnd } from './at-end.ts';
+import { freePorts, type Ran } from './member.ts';
+import { until } from './wait.mjs';
 
 export interface LineOptions {
   /** The name by which the program is called. */
@@ -162,7 +163,7 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
     }
   };
   const done = run();
-  return {
+  const line: RunningLine = {
     get stdout() {
       return text(1);
     },
@@ -181,6 +182,14 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
       await until(`${words.join(' ')} to say ${String(wanted)}`, () => found() || ended);
     },
   };
+  // A command that outlived its test would write into the next test's store and output.
+  atTestEnd(async () => {
+    if (ended) return;
+    line.interrupt();
+    line.hangUp();
+    await until(`${words.join(' ')} to end with its test`, () => ended);
+  });
+  return line;
 }
 
 /** Runs a command line until it ends. */

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { atEnd } from './at-end.ts';
 import { freePorts } from './free-ports.mjs';
 import { scratch } from './scratch.ts';
+import { until } from './wait.mjs';
 
 export const top = join(import.meta.dirname, '../..');
 /**
@@ -31,16 +32,6 @@ export function reference(name: string): string | undefined {
 
 export { freePorts, scratch };
 
-export async function until<T>(what: string, probe: () => T | undefined | false | Promise<T | undefined | false>, ms = 30_000): Promise<T> {
-  const end = Date.now() + ms;
-  for (;;) {
-    const value = await probe();
-    if (value !== undefined && value !== false) return value;
-    if (Date.now() > end) throw new Error(`waited ${ms} ms for ${what}`);
-    await new Promise((r) => setTimeout(r, 10));
-  }
-}
-
 export function httpGet(url: string, timeoutMs = 2000): Promise<{ status: number; body: string }> {
   return new Promise((resolve, reject) => {
     const request = get(url, { timeout: timeoutMs, agent: false }, (response) => {
@@ -54,12 +45,34 @@ export function httpGet(url: string, timeoutMs = 2000): Promise<{ status: number
   });
 }
 
+export interface Exit {
+  readonly code: number | null;
+  readonly signal: NodeJS.Signals | null;
+}
+
+/** Starts a server with exactly these words, and appends its output to a file. Most tests use `MemberProcess`, which adds the flags. */
+export function spawnServer(
+  [file = '', ...args]: readonly string[],
+  { logFile, ...options }: { readonly logFile: string; readonly env?: NodeJS.ProcessEnv; readonly cwd?: string },
+): { readonly child: ChildProcess; readonly exit: Promise<Exit> } {
+  const log = openSync(logFile, 'a');
+  const child = spawn(file, args, { ...options, stdio: ['ignore', log, log] });
+  closeSync(log);
+  const exit = new Promise<Exit>((resolve) => {
+    child.once('exit', (code, signal) => resolve({ code, signal }));
+    child.once('error', () => resolve({ code: null, signal: null }));
+  });
+  return { child, exit };
+}
+
 export interface MemberOptions {
   readonly name?: string;
   /** `etcd` starts the reference server with the same flags. */
   readonly kind?: 'tsetcd' | 'etcd';
   /** A link named `etcd` to the program. Called by that name, it needs no `server` argument. */
   readonly link?: string;
+  /** Another server program, with its first arguments. */
+  readonly command?: readonly string[];
   readonly dataDir: string;
   readonly clientPort: number;
   readonly peerPort: number;
@@ -76,7 +89,7 @@ export interface MemberOptions {
 export class MemberProcess {
   readonly options: MemberOptions;
   child: ChildProcess | undefined;
-  exit: Promise<{ code: number | null; signal: NodeJS.Signals | null }> | undefined;
+  exit: Promise<Exit> | undefined;
 
   constructor(options: MemberOptions) {
     this.options = options;
@@ -114,13 +127,11 @@ export class MemberProcess {
       ...(o.initialCluster === '' ? [] : ['--initial-cluster', o.initialCluster ?? `${name}=${advertised}`]),
       ...(o.args ?? []),
     ];
-    const log = openSync(this.logFile, 'a');
     const ours = o.link === undefined ? [...command, 'server'] : [...command.slice(0, -1), o.link];
-    const [file = '', ...words] = o.kind === 'etcd' ? [join(referenceBin, 'etcd')] : ours;
-    const child = spawn(file, [...words, ...flags], { stdio: ['ignore', log, log], env: { ...process.env, ...o.env, ...env } });
-    closeSync(log);
+    const words = o.command ?? (o.kind === 'etcd' ? [join(referenceBin, 'etcd')] : ours);
+    const { child, exit } = spawnServer([...words, ...flags], { logFile: this.logFile, env: { ...process.env, ...o.env, ...env } });
     this.child = child;
-    this.exit = new Promise((resolve) => child.once('exit', (code, signal) => resolve({ code, signal })));
+    this.exit = exit;
   }
 
   /** Starts the process, and waits until it serves clients. */
@@ -149,7 +160,7 @@ export class MemberProcess {
     }
   }
 
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<{ code: number | null; signal: NodeJS.Signals | null }> {
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> {
     const exit = this.exit;
     if (exit === undefined) return { code: null, signal: null };
     this.child?.kill(signal);

@@ -2,7 +2,8 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts, program, referenceBin, scratch, until } from './member.ts';
+import { freePorts, program, referenceBin, scratch } from './member.ts';
+import { until } from './wait.mjs';
 
 export type ProxyKind = 'grpc-proxy' | 'gateway';
 

@@ -3,7 +3,7 @@
  * every Debian system has.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { until } from './member.ts';
+import { until } from './wait.mjs';
 
 const shellWord = (w: string): string => `'${w.replaceAll("'", "'\\''")}'`;
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import http from 'node:http';
 import grpc from '@grpc/grpc-js';
+import { sleep } from '../../support/wait.mjs';
 import {
   bytesOf,
   decodeMessage,
@@ -30,7 +31,6 @@ const channelOptions: grpc.ChannelOptions = {
   'grpc.max_reconnect_backoff_ms': 200,
   'grpc.enable_retries': 0,
 };
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const asIs = (b: Buffer): Buffer => b;
 const short = (v: unknown): string => JSON.stringify(v).slice(0, 300);
 

@@ -1,22 +1,11 @@
 /** Runs one recorded scenario: members, command lines, and what each of them must have said. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
-import {
-  closeSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-  appendFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync, appendFileSync } from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { join } from 'node:path';
-import { freePorts, scratch, until } from '../../support/member.ts';
+import { freePorts, scratch, spawnServer } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 import type { Scenario, Step } from './corpus.ts';
 import { masked, maskedTables, plainErrors, protobufText, withoutLogs } from './masks.ts';
 
@@ -53,7 +42,6 @@ export interface Difference {
 export type Said = Partial<Record<'stdout' | 'stderr', string>> & { readonly exit?: number | string };
 
 const stepMs = 30_000;
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const exitOfSignal: Readonly<Record<string, number>> = { SIGHUP: 129, SIGINT: 130, SIGKILL: 137, SIGTERM: 143 };
 
 type Vars = Record<string, string>;
@@ -281,15 +269,9 @@ export class ScenarioRun {
 
   #start(s: Server, extra: readonly string[]): void {
     const flags = this.#flags(s, extra);
-    const [file = '', ...rest] = this.#programs.server;
-    const log = openSync(join(this.#place.dir, `server-${s.name}.log`), 'a');
-    const child = spawn(file, [...rest, ...flags], { cwd: this.#place.dir, env: this.#environment(), stdio: ['ignore', log, log] });
-    closeSync(log);
-    s.child = child;
-    s.exited = new Promise((resolve) => {
-      child.once('exit', resolve);
-      child.once('error', resolve);
-    });
+    const { dir } = this.#place;
+    const options = { logFile: join(dir, `server-${s.name}.log`), cwd: dir, env: this.#environment() };
+    ({ child: s.child, exit: s.exited } = spawnServer([...this.#programs.server, ...flags], options));
   }
 
   async #ready(s: Server): Promise<void> {

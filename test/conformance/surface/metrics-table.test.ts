@@ -7,8 +7,9 @@ import { RealClock } from '../../../src/host/real-clock.ts';
 import { ServerMetrics } from '../../../src/server/observe/server-metrics.ts';
 import { PeerMetrics } from '../../../src/server/peer/peer-metrics.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { httpGet, until } from '../../support/member.ts';
+import { httpGet } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
+import { until } from '../../support/wait.mjs';
 import { parseScrape, select, type Scrape, selectorsOf } from './scrape.ts';
 import { surfaceTable } from './surface-table.ts';
 

@@ -4,7 +4,8 @@ import { KV, Lease, Maintenance, Watch } from '../../../src/api/gen/methods.ts';
 import { RpcError, type Status } from '../../../src/api/status.ts';
 import { fromLatin1, latin1, utf8 } from '../../../src/base/bytes.ts';
 import type { Channel, ClientStream } from '../../../src/wire/channel.ts';
-import { connect, TestServer, until, type ChannelKind } from './fixture.ts';
+import { sleep, until } from '../../support/wait.mjs';
+import { connect, TestServer, type ChannelKind } from './fixture.ts';
 
 const channels: readonly ChannelKind[] = ['grpc-js', 'http2', 'gathering http2', 'in-process'];
 
@@ -246,7 +247,7 @@ describe.each(channels)('%s channel', (kind) => {
     await until(() => server.seen.streams.length === 1);
     const call = server.seen.streams[0];
     await until(() => (call?.bufferedBytes ?? 0) > 0 || reader.messages.length > 0, 10_000);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await sleep(100);
     // 40 MB were asked for: most of them must not have been sent.
     expect(call?.bufferedBytes).toBeLessThan(200_000);
     expect(reader.messages.length).toBeLessThan(10);
@@ -262,7 +263,7 @@ describe.each(channels)('%s channel', (kind) => {
     for (let i = 1; i <= 50; i++) stream.send({ ID: BigInt(i) });
     stream.halfClose();
     await until(() => reader.messages.length === 1);
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    await sleep(30);
     expect(server.seen.received).toBe(1);
     server.seen.streams[0]?.resume();
     await until(() => reader.status !== undefined);
@@ -358,7 +359,7 @@ describe.each(channels)('%s channel', (kind) => {
     const pending = channel.unary(KV.range, range('hang:g'));
     await until(() => server.seen.calls.length === 1);
     const closing = server.listener.close(5_000);
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    await sleep(30);
     (server.seen.calls[0] as { reply(r: unknown): void }).reply(KV.range.response.create());
     expect((await pending).count).toBe(0);
     await closing;

@@ -328,12 +328,3 @@ export function connect(kind: ChannelKind, server: TestServer, tls?: ChannelTls,
       });
   }
 }
-
-/** Waits for something that comes about by itself. */
-export async function until(what: () => boolean, ms = 5_000): Promise<void> {
-  const end = Date.now() + ms;
-  while (!what()) {
-    if (Date.now() > end) throw new Error(`did not come about within ${ms} ms: ${what.toString()}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}

@@ -9,8 +9,10 @@ import { H2Error } from '../../../src/wire/h2/frames.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
-import { clock, handlers, newSeen, until } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, hpackInteger, hpackString, message, parseFrames, preface, TestClock, u32 } from './raw.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { until } from '../../support/wait.mjs';
+import { clock, handlers, newSeen } from './fixture.ts';
+import { block, FakeSocket, frame, grpcFields, hpackInteger, hpackString, message, parseFrames, preface, u32 } from './raw.ts';
 
 const cases = Number(process.env.WIRE_FUZZ_CASES ?? 20_000);
 const seed0 = Number(process.env.WIRE_FUZZ_SEED ?? 1);
@@ -193,7 +195,7 @@ function mutate(r: SeededRandom, frames: readonly Buffer[]): Buffer {
 
 describe('fuzz', () => {
   it(`survives ${cases} mutated frame sequences`, async () => {
-    const testClock = new TestClock();
+    const testClock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const errors: unknown[] = [];
     const seen = newSeen();
     const grpc = new GrpcServer({

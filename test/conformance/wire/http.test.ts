@@ -11,7 +11,8 @@ import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { connect, TestServer, until, type ServerOptions } from './fixture.ts';
+import { sleep, until } from '../../support/wait.mjs';
+import { connect, TestServer, type ServerOptions } from './fixture.ts';
 
 interface Answer {
   status: number;
@@ -161,7 +162,7 @@ describe('a client port', () => {
     const session = connectHttp2(`http://127.0.0.1:${server.port}`);
     const pending = http2(session, '/', { method: 'POST', body: Buffer.alloc(3_000_000) });
     await until(() => resume !== undefined);
-    await new Promise((r) => setTimeout(r, 50));
+    await sleep(50);
     expect(got).toBe(0);
     resume?.();
     expect((await pending).body).toBe('ok');
@@ -335,7 +336,7 @@ describe('a client port', () => {
     const stream = channel.stream(Watch.watch);
     let ended = false;
     stream.onEnd = () => (ended = true);
-    await new Promise((r) => setTimeout(r, 600));
+    await sleep(600);
     expect(ended).toBe(false);
     expect((await channel.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
     expect(server.listener.connections).toBe(1);

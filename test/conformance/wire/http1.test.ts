@@ -3,7 +3,8 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { HttpHandler, HttpResponse } from '../../../src/wire/http.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { TestServer, until } from './fixture.ts';
+import { sleep, until } from '../../support/wait.mjs';
+import { TestServer } from './fixture.ts';
 
 /** Requests in the order in which they were handled, and answers to be given by the test. */
 let seen: string[] = [];
@@ -66,7 +67,7 @@ describe('HTTP/1.1', () => {
     socket.write(get('/wait1') + get('/a', `x: ${'a'.repeat(heldByKernelMax / more)}\r\n`).repeat(more));
     await until(() => open.has('/wait1'));
     // What has not left after a while waits for the server.
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    await sleep(300);
     expect(socket.writableLength).toBeGreaterThan(0);
     open.get('/wait1')?.end('first');
     await until(() => said().split('answer to /a').length - 1 === more, 30_000);

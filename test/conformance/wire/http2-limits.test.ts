@@ -4,8 +4,10 @@ import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { nextTurn } from '../../support/wait.mjs';
 import { handlers, newSeen, type Seen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, message, preface, TestClock, u32, type Frame } from './raw.ts';
+import { block, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw.ts';
 
 const DATA = 0;
 const HEADERS = 1;
@@ -21,7 +23,6 @@ const END_HEADERS = 4;
 const CALM = 11;
 
 const range = grpcFields(KV.range.path);
-const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** A header list of one field more than is taken. */
 const tooMany = grpcFields(
@@ -31,7 +32,7 @@ const tooMany = grpcFields(
 
 describe('a connection', () => {
   let seen: Seen;
-  let clock: TestClock;
+  let clock: FakeClock;
   let grpc: GrpcServer;
   let binding: Http2Binding;
   let socket: FakeSocket;
@@ -39,7 +40,7 @@ describe('a connection', () => {
 
   function open(limits: Partial<WireLimits> = {}, settings: Uint8Array = Buffer.alloc(0)): void {
     seen = newSeen();
-    clock = new TestClock();
+    clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     grpc = new GrpcServer({
       table: handlers(seen),
       limits: { ...defaultWireLimits, ...limits },
@@ -109,7 +110,7 @@ describe('a connection', () => {
   it('honours the windows of streams and connection', async () => {
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(1_000)])));
     send(call(1, 'big:5000'), call(3, 'parts:5000'));
-    await tick();
+    await nextTurn();
     let frames = socket.take();
     let sent = 2_000 + 500;
     expect([dataBytes(frames, 1), dataBytes(frames, 3)]).toEqual([1_000, 1_000]);
@@ -245,7 +246,7 @@ describe('a connection', () => {
     // One that never comes is not waited for.
     send(headers(5, END_HEADERS));
     for (let i = 0; i < 62; i++) clock.advance(1_000);
-    await tick();
+    await nextTurn();
     expect(reset(socket.take(), 5)).toBe(8);
   });
 
@@ -364,7 +365,7 @@ describe('a connection', () => {
     clock.mono = mono;
     expect(socket.paused).toBe(true);
     expect(socket.take().length).toBe(3);
-    await tick();
+    await nextTurn();
     expect(socket.paused).toBe(false);
     send(call(3, 'abc'));
     expect([socket.paused, socket.take().length]).toEqual([false, 3]);
@@ -429,13 +430,13 @@ describe('a connection', () => {
     quiet.emit('data', preface);
     send(frame(HEADERS, END_STREAM, 1, block(range)));
     clock.advance(12_000);
-    await tick();
+    await nextTurn();
     expect(quiet.destroyed).toBe(true);
     expect(goaway(socket.take())).toBe(CALM);
     open();
     send(headers(1, END_HEADERS), frame(DATA, 0, 1, ask('abc').subarray(0, 6)), headers(3, END_HEADERS, grpcFields(Watch.watch.path)));
     clock.advance(62_000);
-    await tick();
+    await nextTurn();
     const frames = socket.take();
     expect([reset(frames, 1), reset(frames, 3)]).toEqual([8, undefined]);
     expect(seen.cancels).toEqual([]);
@@ -454,7 +455,7 @@ describe('a connection', () => {
     send(headers(3, END_HEADERS), frame(DATA, 0, 3, ask('abc')));
     socket.take();
     clock.advance(62_000);
-    await tick();
+    await nextTurn();
     expect(reset(socket.take(), 3)).toBe(0);
   });
 
@@ -502,7 +503,7 @@ describe('a connection', () => {
     send(ping('behind 3'));
     expect(acknowledged()).toEqual([]);
     clock.advance(5);
-    await tick();
+    await nextTurn();
     expect(acknowledged()).toEqual(['behind 3']);
     // One that nothing was sent before, and a second one, are answered at once.
     send(ping('in quiet'));
@@ -525,7 +526,7 @@ describe('a connection', () => {
     clock.advance(1);
     expect(acknowledged()).toEqual([]);
     clock.advance(4);
-    await tick();
+    await nextTurn();
     expect(acknowledged()).toEqual(['behind11']);
     // The line may go meanwhile.
     send(call(13, 'abc'));
@@ -542,11 +543,11 @@ describe('a connection', () => {
     send(call(1, 'hang:k'));
     socket.take();
     clock.advance(7_201_000);
-    await tick();
+    await nextTurn();
     expect(socket.take().filter((f) => f.type === PING).length).toBe(1);
     send(frame(PING, 1, 0, Buffer.from('alive\0\0\0')));
     clock.advance(7_201_000);
-    await tick();
+    await nextTurn();
     expect(socket.take().filter((f) => f.type === PING).length).toBe(1);
     clock.advance(21_000);
     expect(socket.destroyed).toBe(true);
@@ -557,12 +558,12 @@ describe('a connection', () => {
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(2_000_000_000)])), frame(WINDOW, 0, 0, u32(2_000_000_000)));
     socket.blocked = true;
     send(headers(1, END_HEADERS, grpcFields(KV.rangeStream.path)), frame(DATA, END_STREAM, 1, ask('n:1000:20000')));
-    await tick();
+    await nextTurn();
     expect(socket.writableLength).toBeLessThan(300_000);
     expect(seen.streams[0]?.bufferedBytes).toBeLessThan(100_000);
     socket.unblock();
     socket.blocked = true;
-    await tick();
+    await nextTurn();
     expect(socket.writableLength).toBeGreaterThan(200_000);
     clock.advance(119_000);
     expect(socket.destroyed).toBe(false);
@@ -573,10 +574,10 @@ describe('a connection', () => {
 
   it('resets a stream whose client never opens its window', async () => {
     send(headers(1, END_HEADERS, grpcFields(KV.rangeStream.path)), frame(DATA, END_STREAM, 1, ask('n:1000:20000')), call(3, 'hang:other'));
-    await tick();
+    await nextTurn();
     socket.take();
     clock.advance(125_000);
-    await tick();
+    await nextTurn();
     expect(reset(socket.take(), 1)).toBe(CALM);
     expect(seen.cancels).toEqual(['rangeStream']);
   });
@@ -586,7 +587,7 @@ describe('a connection', () => {
     send(call(1, 'big:2000000'), call(3, 'abc'), headers(5, END_HEADERS), frame(DATA, END_STREAM, 5, ask('abcd')));
     expect(seen.calls.length).toBe(1);
     send(frame(RST, 0, 1, u32(8)), frame(WINDOW, 0, 0, u32(1_000_000)));
-    await tick();
+    await nextTurn();
     expect(seen.calls.length).toBe(3);
     expect(
       socket
@@ -623,14 +624,14 @@ describe('a connection', () => {
     const put = message(KV.put.request.encode({ key: Buffer.from('k'), value: Buffer.from('value') }));
     send(headers(5, END_HEADERS, grpcFields(KV.put.path)), frame(DATA, END_STREAM, 5, put));
     send(headers(7, END_HEADERS, grpcFields(Watch.watch.path)));
-    await tick();
+    await nextTurn();
     expect(seen.calls.length).toBe(1);
     expect(seen.received).toBe(5);
     expect(seen.streams.length).toBe(1);
     socket.take();
     // Only what the client's window keeps back is left to wait for.
     send(frame(WINDOW, 0, 0, u32(1_000_000)));
-    await tick();
+    await nextTurn();
     expect(socket.take().some((f) => f.id === 5 && f.flags === (END_HEADERS | END_STREAM))).toBe(true);
     expect(seen.calls.length).toBe(1);
   });
@@ -669,9 +670,9 @@ describe('a connection', () => {
   it('begins calls that waited when the client gives up what they waited for', async () => {
     open({ connectionHighWaterBytes: 1_000_000 });
     send(frame(WINDOW, 0, 0, u32(2 ** 30)), call(1, 'big:2000000'), call(3, 'abc'), call(5, 'abc'));
-    await tick();
+    await nextTurn();
     send(frame(RST, 0, 3, u32(8)), frame(RST, 0, 1, u32(8)));
-    await tick();
+    await nextTurn();
     expect(seen.calls.length).toBe(2);
   });
 
@@ -681,7 +682,7 @@ describe('a connection', () => {
     send(call(1, 'big:2000000'), headers(3, END_HEADERS, grpcFields(KV.txn.path)), frame(DATA, 0, 3, request.subarray(0, 10_000)));
     socket.take();
     send(frame(RST, 0, 1, u32(8)));
-    await tick();
+    await nextTurn();
     expect(socket.take().filter((f) => f.type === WINDOW && f.id === 3).length).toBe(1);
     send(frame(DATA, END_STREAM, 3, request.subarray(10_000)));
     expect(seen.received).toBe(1);
@@ -703,7 +704,7 @@ describe('a connection', () => {
     send(call(1, 'hang:d'));
     socket.take();
     binding.drain();
-    await tick();
+    await nextTurn();
     let frames = socket.take();
     expect(frames.map((f) => f.type)).toEqual([GOAWAY, PING]);
     expect(frames[0]?.payload.readUInt32BE(0)).toBe(0x7fffffff);
@@ -715,7 +716,7 @@ describe('a connection', () => {
     send(call(5, 'abc'));
     expect(reset(socket.take(), 5)).toBe(7);
     (seen.calls[0] as { reply(r: unknown): void }).reply(KV.range.response.create());
-    await tick();
+    await nextTurn();
     expect(socket.take().filter((f) => f.id === 1).length).toBe(3);
     expect(socket.ended).toBe(true);
   });

@@ -4,8 +4,10 @@ import { KV } from '../../../src/api/gen/methods.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { nextTurn } from '../../support/wait.mjs';
 import { handlers, newSeen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, hpackString, message, preface, TestClock } from './raw.ts';
+import { block, FakeSocket, frame, grpcFields, hpackString, message, preface } from './raw.ts';
 
 const data = 0;
 const headers = 1;
@@ -13,14 +15,14 @@ const settings = 4;
 const endStream = 1;
 const endHeaders = 4;
 
-let clock: TestClock;
+let clock: FakeClock;
 let grpc: GrpcServer;
 let binding: Http2Binding;
 let socket: FakeSocket;
 const errors: unknown[] = [];
 
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   grpc = new GrpcServer({ table: handlers(newSeen()), limits: defaultWireLimits, clock, onHandlerError: (e) => errors.push(e) });
   binding = new Http2Binding({ grpc, http: (_request, response) => response.end() });
   socket = new FakeSocket();
@@ -46,10 +48,9 @@ async function call(id: number, head: Buffer): Promise<number> {
   return answered(id);
 }
 async function answered(id: number): Promise<number> {
-  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-  await turn();
+  await nextTurn();
   clock.advance(1);
-  await turn();
+  await nextTurn();
   return socket
     .take()
     .filter((f) => f.type === data && f.id === id)

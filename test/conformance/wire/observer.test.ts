@@ -5,7 +5,8 @@ import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import type { WireObserver } from '../../../src/wire/observer.ts';
-import { clock, connect, handlers, newSeen, TestServer, until } from './fixture.ts';
+import { until } from '../../support/wait.mjs';
+import { clock, connect, handlers, newSeen, TestServer } from './fixture.ts';
 
 function recorder(): { observer: WireObserver; log: string[] } {
   const log: string[] = [];

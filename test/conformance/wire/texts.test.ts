@@ -4,7 +4,8 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { decodeMessage } from '../../../src/wire/grpc-text.ts';
-import { TestServer, until } from './fixture.ts';
+import { until } from '../../support/wait.mjs';
+import { TestServer } from './fixture.ts';
 
 const frame = (body: Uint8Array, flag = 0): Buffer => {
   const out = Buffer.alloc(5 + body.length);

@@ -8,8 +8,9 @@ import type { HttpHandler } from '../../../src/wire/http.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { handlers, newSeen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, message, preface, TestClock, u32, type Frame } from './raw.ts';
+import { block, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw.ts';
 
 const cases = Number(process.env.WIRE_WINDOW_CASES ?? 3_000);
 const seed0 = Number(process.env.WIRE_WINDOW_SEED ?? 1);
@@ -202,7 +203,7 @@ class Client {
 }
 
 /** One legal step, as one or no frame. */
-function step(r: SeededRandom, client: Client, clock: TestClock): Buffer | undefined {
+function step(r: SeededRandom, client: Client, clock: FakeClock): Buffer | undefined {
   const stream = client.streams[r.u32() % Math.max(1, client.streams.length)];
   switch (r.u32() % 10) {
     case 0:
@@ -278,7 +279,7 @@ async function misstep(r: SeededRandom, client: Client): Promise<void> {
 }
 
 /** Opens every window and ends every request: what was asked for must come whole. */
-async function finish(client: Client, clock: TestClock): Promise<void> {
+async function finish(client: Client, clock: FakeClock): Promise<void> {
   const answered = (s: Stream): boolean => s.reset || (s.sentEnd && s.gotEnd);
   client.send(client.settings(200_000), client.update(undefined, 2_000_000));
   for (let i = 0; i < 500 && !client.streams.every(answered); i++) {
@@ -312,7 +313,7 @@ function holds(condition: boolean, what: string): void {
 }
 
 function newServer() {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const errors: unknown[] = [];
   const seen = newSeen();
   const grpc = new GrpcServer({ table: handlers(seen), limits, clock, onHandlerError: (e) => errors.push(e) });

@@ -6,7 +6,7 @@ import { PassLayer } from '../../../src/client/layer.ts';
 import { isWrite } from '../../../src/client/retry.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
-import { until } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 /** Calls fail while `away`; renewals and watches go on, as when only the leader is away. */
 class Line extends PassLayer {

@@ -16,7 +16,8 @@ import {
   type Client,
 } from '../../../src/client/index.ts';
 import { startMember, type EmbeddedMember } from '../../../src/server/embed.ts';
-import { freePorts, until } from '../../support/member.ts';
+import { freePorts } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 describe('without a member', () => {
   let client: Client;
@@ -45,7 +46,7 @@ describe('without a member', () => {
   it('a client that is closed while it looks for a member keeps no process alive', async () => {
     const slow = connect({ endpoints: [endpoint], connectTimeoutMs: 3_600_000 });
     const call = slow.get('a');
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
     slow.close();
     await expect(call).rejects.toMatchObject({ message: 'grpc: the client connection is closing' });
     await until('no timer of an hour', () => !process.getActiveResourcesInfo().includes('Timeout'));

@@ -1,8 +1,8 @@
 // Elections: who leads, what it proclaims, and what observers see of it.
 import { expect, it } from 'vitest';
 import { type Client, Election, LeaseExpiredError, Session } from '../../../src/client/index.ts';
-import { until } from '../../support/member.ts';
 import { memberForEach } from '../../support/own-member.ts';
+import { until } from '../../support/wait.mjs';
 
 let client: Client;
 let a: Election;

@@ -9,8 +9,8 @@ import { Mutex } from '../../../src/client/mutex.ts';
 import { Session } from '../../../src/client/session.ts';
 import { op } from '../../../src/client/client.ts';
 import type { EmbeddedMember } from '../../../src/server/embed.ts';
-import { until } from '../../support/member.ts';
 import { memberForEach } from '../../support/own-member.ts';
+import { until } from '../../support/wait.mjs';
 
 let member: EmbeddedMember;
 memberForEach((started) => (member = started));

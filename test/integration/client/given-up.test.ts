@@ -11,7 +11,7 @@ import { utf8 } from '../../../src/base/bytes.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { until } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let member: EmbeddedMember;
 beforeAll(async () => {

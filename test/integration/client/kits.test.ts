@@ -11,8 +11,8 @@ import { Syncer } from '../../../src/client/mirror.ts';
 import { withNamespace } from '../../../src/client/namespace.ts';
 import { OrderingLayer, OrderViolationError, withOrdering } from '../../../src/client/ordering.ts';
 import type { EmbeddedMember } from '../../../src/server/embed.ts';
-import { until } from '../../support/member.ts';
 import { memberForEach } from '../../support/own-member.ts';
+import { until } from '../../support/wait.mjs';
 
 let member: EmbeddedMember;
 memberForEach((started) => (member = started));

@@ -6,8 +6,8 @@ import type { LeaseKeepAliveResponse } from '../../../src/api/gen/etcdserverpb.t
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { errors } from '../../../src/api/status.ts';
 import type { ClientStream } from '../../../src/wire/channel.ts';
-import { until } from '../../support/member.ts';
 import { memberForAll } from '../../support/own-member.ts';
+import { until } from '../../support/wait.mjs';
 
 /** What goes to the members; a test may hold a call up before it is sent, or its answer. */
 class Spy extends PassLayer {

@@ -15,7 +15,8 @@ import {
   withLock,
 } from '../../../src/client/index.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
-import { freePorts, until } from '../../support/member.ts';
+import { freePorts } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 let member: EmbeddedMember;
 let client: Client;
@@ -24,7 +25,6 @@ beforeAll(async () => {
   client = member.client;
 });
 afterAll(() => member.close());
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('a watch', () => {
   it('says when it stands, and why it does not', async () => {
@@ -54,7 +54,7 @@ describe('a watch', () => {
     const late = new Client({ endpoints: ['late'], connect: () => channel });
     const { stream } = late.connection;
     late.connection.stream = async (...args: unknown[]): Promise<never> => {
-      await pause(50);
+      await sleep(50);
       return (stream as (...a: unknown[]) => never).apply(late.connection, args);
     };
     await client.put('late', 'before');
@@ -83,7 +83,7 @@ describe('one session', () => {
     for (const other of [b, c]) await other.unlock();
     let second = false;
     const waiting = b.lock().then(() => (second = true));
-    await pause(50);
+    await sleep(50);
     expect([second, (await client.get('shared/', { prefix: true })).count]).toEqual([false, 1]);
     await a.unlock();
     await waiting;
@@ -101,7 +101,7 @@ describe('one session', () => {
     await a.campaign('a');
     let second = false;
     const waiting = b.campaign('b').then(() => (second = true));
-    await pause(50);
+    await sleep(50);
     expect([second, String((await a.leader())?.value)]).toEqual([false, 'a']);
     await a.resign();
     await waiting;
@@ -117,7 +117,7 @@ describe('withLock', () => {
       [1, 2, 3, 4].map((n) =>
         withLock(client, 'work', async (lock) => {
           expect([++inside, lock.lost.aborted, lock.revision > 0]).toEqual([1, false, true]);
-          await pause(5);
+          await sleep(5);
           inside--;
           return n;
         }),

@@ -1,8 +1,8 @@
 // Locks by the rule that the oldest key owns: who gets one, who keeps it, and what is left of those who gave up.
 import { describe, expect, it } from 'vitest';
 import { type Client, LeaseExpiredError, Mutex, Session } from '../../../src/client/index.ts';
-import { until } from '../../support/member.ts';
 import { memberForEach } from '../../support/own-member.ts';
+import { until } from '../../support/wait.mjs';
 
 let client: Client;
 let locks: Mutex[];

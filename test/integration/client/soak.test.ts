@@ -6,8 +6,8 @@ import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import * as embedded from '../../../src/server/embed.ts';
-import { until } from '../../support/member.ts';
 import { random as seeded } from '../../support/random.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const { Barrier, compare, connect, DoubleBarrier, Election, Mutex, op, PriorityQueue, Queue, RWMutex, Session, Syncer, Topic } = library;
 const rounds = Number(process.env['TSETCD_LIBRARY_ROUNDS'] ?? 8);
@@ -244,7 +244,7 @@ setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 const heapBytes = async (): Promise<number> => {
   for (let i = 0; i < 3; i++) {
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await sleep(20);
     collect();
   }
   return process.memoryUsage().heapUsed;

@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { optimiseLater } from '../../../src/host/compiler.ts';
-import { TestClock } from '../../unit/server/mvcc/test-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('optimising a young member', () => {
   function member(v8: string): { flags: string[]; lookAfter: (cpuMs: number) => void } {
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000 });
     const flags: string[] = [];
     let cpuMs = 400;
     optimiseLater(clock, { v8, cpuMs: () => cpuMs, setFlag: (flag) => flags.push(flag) });

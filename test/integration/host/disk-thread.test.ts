@@ -10,6 +10,7 @@ import { SharedDiskThread, type SharedDiskThreadOptions } from '../../../src/hos
 import { DiskWorker } from '../../../src/host/disk-worker.ts';
 import { RealDisk } from '../../../src/host/real-disk.ts';
 import { scratch } from '../../support/member.ts';
+import { nextTurn } from '../../support/wait.mjs';
 
 class FakeWorker extends EventEmitter {
   readonly buffers = new Set<SharedArrayBuffer>();
@@ -221,13 +222,12 @@ describe('brief jobs', () => {
   const brief = (): DiskOp[] => [write('b'), { kind: 'sync', file }];
   /** What each sync takes, ms. */
   let syncMs: number;
-  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   /** Whether a brief job was run at once. */
   const inPlace = async (): Promise<boolean> => {
     told = [];
     submit('brief', brief(), true);
     expect([told, handle.pending]).toEqual([[], 1]);
-    await turn();
+    await nextTurn();
     const atOnce = told.length === 1;
     worker.runAll();
     expect([told, handle.pending]).toEqual([['brief'], 0]);
@@ -242,7 +242,7 @@ describe('brief jobs', () => {
   beforeEach(async () => {
     worker.close();
     make({ quickSyncMs: 0.5 });
-    await turn();
+    await nextTurn();
     syncMs = 0.25;
     let [now, calls] = [0, 0];
     // Each sync asks twice.
@@ -273,13 +273,13 @@ describe('brief jobs', () => {
   it('wait for what is under way, and fail as others do', async () => {
     submit('long', [write('a')]);
     submit('behind', brief(), true);
-    await turn();
+    await nextTurn();
     expect(told).toEqual([]);
     worker.runAll();
     expect(told).toEqual(['long', 'behind']);
     const full = disk.open('/dev/full', { write: true });
     submit('bad', [{ kind: 'write', file: full, bytes: Buffer.from('x'), position: 0 }, write('not')], true);
-    await turn();
+    await nextTurn();
     expect([told[2], text()]).toEqual(['bad: write /dev/full: ENOSPC', 'b']);
     full.close();
   });

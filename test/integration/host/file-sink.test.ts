@@ -4,7 +4,8 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { openSink, type Sink } from '../../../src/host/log.ts';
-import { scratch, until } from '../../support/member.ts';
+import { scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 

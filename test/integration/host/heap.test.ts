@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { getHeapSpaceStatistics } from 'node:v8';
 import { describe, expect, it } from 'vitest';
 import { collectWhenIdle, thisProcess } from '../../../src/host/heap.ts';
-import { TestClock } from '../../unit/server/mvcc/test-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a collection of the heap', () => {
   interface Heap {
@@ -14,7 +14,7 @@ describe('a collection of the heap', () => {
     readonly trimmed: number;
   }
   function member(youngBytes: number, cacheBytes = 0): { heap: Heap; lookAfter: (cpuMs: number) => Promise<void> } {
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000 });
     const heap = { cpu: 5_000, collected: 0, trimmed: 0 };
     collectWhenIdle(clock, {
       cpuMs: () => heap.cpu,
@@ -71,7 +71,7 @@ describe('a collection of the heap', () => {
     kept.length = 0;
     for (let i = 0; i < 10_000; i++) kept.push({ i });
     const before = used();
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000 });
     collectWhenIdle(clock, { ...thisProcess, cpuMs: () => 0, release: () => Promise.resolve(0), trim: () => {} });
     for (let i = 0; i < 4; i++) clock.fire();
     await Promise.resolve();

@@ -17,7 +17,8 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openSink, PipeSink, SocketSink } from '../../../src/host/log.ts';
-import { scratch, until } from '../../support/member.ts';
+import { scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 afterEach(() => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createLog, openSink, type Sink } from '../../../src/host/log.ts';
-import { until } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const top = join(import.meta.dirname, '../../..');
 
@@ -144,7 +144,7 @@ describe('outputs', () => {
     child.stderr?.pause();
     try {
       const end = Date.now() + 20_000;
-      while (!existsSync(done) && Date.now() < end) await new Promise((resolve) => setTimeout(resolve, 10));
+      while (!existsSync(done) && Date.now() < end) await sleep(10);
       expect(existsSync(done)).toBe(true);
     } finally {
       if (kind === 'socket') child.kill('SIGKILL');

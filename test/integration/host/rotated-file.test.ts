@@ -5,7 +5,8 @@ import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { LogRotation } from '../../../src/base/log.ts';
 import { RotatedFile } from '../../../src/host/rotated-file.ts';
-import { scratch, until } from '../../support/member.ts';
+import { scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 let dir: string;

@@ -32,8 +32,9 @@ import { HandlerTable } from '../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import { plainHasher } from '../../unit/server/apply/mini-member.ts';
 import { ModelBackend } from '../../unit/server/mvcc/model-backend.ts';
-import { TestClock } from '../../conformance/wire/raw.ts';
 import { LoneMember } from '../../unit/server/services/lone-member.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { until } from '../../support/wait.mjs';
 
 const top = join(import.meta.dirname, '../../..');
 const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -84,7 +85,7 @@ describe('ranges', () => {
 describe('logins', () => {
   /** A hasher with one thread that takes 60 ms a password, behind the line that is tested. */
   class Door {
-    readonly clock = new TestClock();
+    readonly clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     readonly line = new LoginBackoff(this.clock, new SeededRandom(1));
     /** Milliseconds that attempts took, by their names. */
     readonly took = new Map<string, number[]>();
@@ -174,7 +175,7 @@ describe('logins', () => {
   it('S-010, S-012, S-090: short passwords, failures and costs out of range are told in the log', () => {
     const lines: [string, object | undefined][] = [];
     const log: Log = { ...silentLog, warn: (m, f) => void lines.push([m, f]), named: () => log };
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 1000 });
     const store = new BucketAuthStore({
       backend: new ModelBackend(),
@@ -237,21 +238,18 @@ describe('abuse', () => {
       };
       return s;
     };
-    const until = async (n: number): Promise<void> => {
-      while (created.length < n) await new Promise((resolve) => setImmediate(resolve));
-    };
     const first = open();
     for (let i = 0; i < 4; i++) first.send({ createRequest: { key: b('k') } });
-    await until(4);
+    await until(() => created.length >= 4);
     const second = open();
     for (let i = 0; i < 2; i++) second.send({ createRequest: { key: b('k') } });
-    await until(6);
+    await until(() => created.length >= 6);
     const tooMany = 'etcdserver: too many watchers';
     expect(created.map((c) => c.reason)).toEqual(['', '', '', tooMany, '', tooMany]);
     first.cancel();
     while (member.kv.watchers.watcherCount > 1) await new Promise((resolve) => setImmediate(resolve));
     second.send({ createRequest: { key: b('k') } });
-    await until(7);
+    await until(() => created.length >= 7);
     expect(created.at(-1)?.reason).toBe('');
     channel.close();
   });

@@ -8,7 +8,7 @@ import { Client, connect } from '../../../src/client/index.ts';
 import { RealDisk } from '../../../src/host/real-disk.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { freePorts } from '../../support/free-ports.mjs';
-import { until } from '../../unit/server/consensus/cluster.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const value = async (m: EmbeddedMember): Promise<string | undefined> => {
   const kv = (await m.client.get('k')).kvs[0];
@@ -88,7 +88,7 @@ describe('startMember', () => {
     await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
     await client.call(Auth.authEnable, {});
     const { token } = await client.call(Auth.authenticate, { name: 'root', password: 'p' });
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await sleep(5);
     const known = new Client({ endpoints: ['in-process'], connect: () => member.channel(), token });
     await known.put('k', 'v');
     known.close();
@@ -192,7 +192,7 @@ describe('startMember', () => {
     const member = await startMember({ listen: true });
     await member.client.put('k', 'v');
     const watch = member.client.watch('k');
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await sleep(20);
     await member.close();
     await expect(member.client.put('k', 'v')).rejects.toThrow();
     void watch;

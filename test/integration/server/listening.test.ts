@@ -14,7 +14,7 @@ import { Authority, type Pair } from '../../support/certificates.ts';
 import { CountedClock, CountedDisk } from '../../support/counted.ts';
 import { freePorts } from '../../support/free-ports.mjs';
 import { keptLog, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
-import { until } from '../../unit/server/consensus/cluster.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 interface Reply {
   readonly status: number;
@@ -303,7 +303,7 @@ describe('a stop', () => {
   });
 
   describe('with a call under way', () => {
-    const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 30));
+    const pause = (): Promise<void> => sleep(30);
     const clock = new CountedClock();
     let disk: CountedDisk;
     let member: Member;

@@ -11,7 +11,8 @@ import type { PasswordHasher } from '../../../src/server/auth/password-hasher.ts
 import { MessageType } from '../../../src/raft/types.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
 import { clock, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
-import { TestCluster, until } from '../../unit/server/consensus/cluster.ts';
+import { TestCluster } from '../../unit/server/consensus/cluster.ts';
+import { until } from '../../support/wait.mjs';
 
 describe('a leader that stops', () => {
   const cluster = new TestCluster(['a', 'b', 'c']);

@@ -12,7 +12,8 @@ import { keyValueFields } from '../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
 import { contentOf, filesOf, type StoredContent, type StoredStore, storedStores } from '../../support/stored-stores.ts';
-import { ManualClock, open, settle } from '../../unit/store/revlog/harness.ts';
+import { open, settle } from '../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
 const all = { key: Buffer.alloc(0), end: Buffer.alloc(0) };
@@ -22,7 +23,7 @@ function show(b: Uint8Array): string {
 }
 
 /** The store's files alone, on a disk in memory. */
-function place(name: StoredStore, clock: ManualClock): FaultyDisk {
+function place(name: StoredStore, clock: FakeClock): FaultyDisk {
   const disk = new FaultyDisk(clock);
   disk.mkdir(dir, 0o700);
   for (const [path, content] of filesOf(name)) {
@@ -126,7 +127,7 @@ describe.each(storedStores)('the store %s', (name) => {
   const content = contentOf(name);
 
   it('holds what the format has: a segment that stays, a rewritten one, kills, an image, tombstones', () => {
-    const disk = place(name, new ManualClock());
+    const disk = place(name, new FakeClock());
     const segments = disk.list(dir).filter((n) => n.endsWith('.seg'));
     expect(segments.length).toBeGreaterThan(2);
     expect(segments.filter((n) => !n.endsWith('-0000.seg'))).toHaveLength(1);
@@ -136,7 +137,7 @@ describe.each(storedStores)('the store %s', (name) => {
   });
 
   it.each(Object.keys(harms))('opens whole %s, and takes what comes', async (how) => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = place(name, clock);
     harms[how]!(disk);
     for (const round of [1, 2]) {

@@ -18,7 +18,8 @@ import { frame, type Frame, message, u32 } from '../../conformance/wire/raw.ts';
 import { Authority } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { nobody } from '../../support/nobody.ts';
-import { type Asked, begin, data, FramePeer, type Greeting, Http2Peer, Place, reply, trailers, until } from './peers.ts';
+import { until } from '../../support/wait.mjs';
+import { type Asked, begin, data, FramePeer, type Greeting, Http2Peer, Place, reply, trailers } from './peers.ts';
 
 const ends: (() => unknown)[] = [];
 afterEach(async () => {
@@ -102,7 +103,7 @@ describe.each([
     return { ...error.status, unsent: error.unsent };
   }
   /** A request of which all has come. */
-  const requested = (peer: FramePeer): Promise<void> =>
+  const requested = (peer: FramePeer): Promise<true> =>
     until(() => peer.take().some((f) => f.type === FrameType.data && (f.flags & Flag.endStream) !== 0));
 
   interface Heard<Res> {

@@ -6,13 +6,12 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { GatheredReads } from '../../../src/wire/gathered-reads.ts';
 import { Authority } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
+import { nextTurn } from '../../support/wait.mjs';
 
 const ends: (() => unknown)[] = [];
 afterEach(() => {
   for (const end of ends.splice(0).reverse()) end();
 });
-
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe.each(['TCP', 'TLS'])('over %s', (kind) => {
   /** Reads everything that a server sends until it closes the connection. */
@@ -51,7 +50,7 @@ describe.each(['TCP', 'TLS'])('over %s', (kind) => {
     const pieces = await read(250, async (socket) => {
       for (const message of messages) {
         socket.write(message);
-        await turn();
+        await nextTurn();
       }
     });
     expect(Buffer.concat(pieces).toString()).toBe(messages.join(''));

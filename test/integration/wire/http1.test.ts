@@ -4,8 +4,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HttpRequest, HttpResponse } from '../../../src/wire/http.ts';
 import { Http1Binding, type Http1Options } from '../../../src/wire/http1.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { TestClock } from '../../conformance/wire/raw.ts';
-import { type Client, dial as dialPort, get, Place, settled, until } from './peers.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { until } from '../../support/wait.mjs';
+import { type Client, dial as dialPort, get, Place, settled } from './peers.ts';
 
 interface Handled {
   readonly request: HttpRequest;
@@ -15,7 +16,7 @@ interface Handled {
   aborts: number;
 }
 let handled: Handled[];
-let clock: TestClock;
+let clock: FakeClock;
 let binding: Http1Binding;
 let place: Place;
 const clients: Client[] = [];
@@ -40,7 +41,7 @@ async function start(more: Partial<Http1Options> = {}): Promise<void> {
 }
 beforeEach(() => {
   handled = [];
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000, defer: setImmediate });
 });
 afterEach(async () => {
   for (const { socket } of clients.splice(0)) socket.destroy();

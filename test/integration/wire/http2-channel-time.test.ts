@@ -12,7 +12,8 @@ import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { frame, u32 } from '../../conformance/wire/raw.ts';
 import { Authority } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
-import { babble, babbling, FramePeer, type Greeting, Http2Peer, Place, reply, settled, silent, until } from './peers.ts';
+import { until } from '../../support/wait.mjs';
+import { babble, babbling, FramePeer, type Greeting, Http2Peer, Place, reply, settled, silent } from './peers.ts';
 
 const ends: (() => unknown)[] = [];
 beforeEach(() => {

@@ -13,18 +13,20 @@ import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
 import { Listener, type ListenerOptions, type ListenerTls, peerOfSocket } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
-import { parseFrames, TestClock } from '../../conformance/wire/raw.ts';
+import { parseFrames } from '../../conformance/wire/raw.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
-import { type Client, dial as dialPort, get, settled, until } from './peers.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { until } from '../../support/wait.mjs';
+import { type Client, dial as dialPort, get, settled } from './peers.ts';
 
-let clock: TestClock;
+let clock: FakeClock;
 let listener: Listener;
 let asked: { readonly request: HttpRequest; readonly response: HttpResponse }[];
 let faults: unknown[];
 const ends: (() => unknown)[] = [];
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   [asked, faults] = [[], []];
 });
 afterEach(async () => {
@@ -63,7 +65,7 @@ async function isServed(from?: string): Promise<boolean> {
   expect(client.said === '' || client.said.endsWith('/a is here')).toBe(true);
   return client.said !== '';
 }
-const answered = (client: Client): Promise<void> => until(() => client.said.endsWith('is here'));
+const answered = (client: Client): Promise<true> => until(() => client.said.endsWith('is here'));
 
 describe('a port', () => {
   it('tells where it is', async () => {

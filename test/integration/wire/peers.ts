@@ -3,17 +3,7 @@ import { createServer as createHttp2Server, type ServerHttp2Session, type Server
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { Flag, FrameType } from '../../../src/wire/h2/frames.ts';
 import { block, frame, type Frame, message, parseFrames, preface } from '../../conformance/wire/raw.ts';
-
-const patienceNs = 20_000_000_000n;
-
-/** Lets events come until something holds; the test's own clock may stand still meanwhile. */
-export async function until(what: () => boolean): Promise<void> {
-  const end = process.hrtime.bigint() + patienceNs;
-  while (!what()) {
-    if (process.hrtime.bigint() > end) throw new Error(`did not come about: ${what.toString()}`);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}
+import { until } from '../../support/wait.mjs';
 
 /** What is on its way between sockets of this process has come. */
 export async function settled(): Promise<void> {

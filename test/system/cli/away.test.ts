@@ -7,7 +7,8 @@ import { describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, MemberProcess, oneMember, program, run, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, oneMember, program, run, scratch } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const place = scratch();
 
@@ -62,7 +63,7 @@ describe('a watch', { timeout: 120_000 }, () => {
       return watch.said().length > before;
     });
     // Longer than a token lives, and than the server's sweep for old ones.
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await sleep(2500);
     watch.write('watch b');
     await told('b');
     expect(watch.said()).not.toContain('cancel');

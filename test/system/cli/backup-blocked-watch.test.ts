@@ -8,7 +8,8 @@ import { afterAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';
 import { commandLine } from '../../support/command-line.ts';
-import { oneMember, program, scratch, until } from '../../support/member.ts';
+import { oneMember, program, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 /** Forwards connections to a port. Once it is shut, it ends those of watches, keeps the others, and accepts no new ones. */
 class Door {

@@ -14,8 +14,9 @@ import * as signals from '../../../src/commands/process/signals.ts';
 import { hashKv, realTool } from '../../../src/commands/util/offline.ts';
 import { Authority } from '../../support/certificates.ts';
 import { commandLine } from '../../support/command-line.ts';
-import { freePorts, MemberProcess, oneMember, program, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, oneMember, program, reference, run, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
+import { until } from '../../support/wait.mjs';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const steps = Number(process.env['TSETCD_PAST_STEPS'] ?? 200);

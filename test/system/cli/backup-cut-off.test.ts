@@ -2,7 +2,8 @@
 import { spawn } from 'node:child_process';
 import { afterAll, expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { program, scratch, until } from '../../support/member.ts';
+import { program, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 let cluster: ProcessCluster | undefined;

@@ -5,8 +5,9 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { freePorts, MemberProcess, oneMember, program, type Ran, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
 import { type S3Server, s3Server } from '../../support/s3.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const kills = Number(process.env['TSETCD_BACKUP_KILLS'] ?? 8);
@@ -60,7 +61,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(made, made.stderr).toMatchObject({ code: 0, stderr: '' });
     const [, name = ''] = row.exec(made.stdout) ?? [];
     expect(filesIn('plain')).toEqual([name, name.replace('.db', '.json')]);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await sleep(5);
     const between = new Date().toISOString();
     await client.put('k', 'second');
     const second = await backup('run', '--to=plain', '-w', 'json');
@@ -340,7 +341,7 @@ it.each(places)(`lists nothing in %s that is not whole after ${kills} kills`, { 
     await until(
       'nothing but whole backups',
       async () => {
-        await new Promise((resolve) => setTimeout(resolve, 500));
+        await sleep(500);
         // On a machine that stands still for seconds one may be given up.
         if ((await backup('run', '--to', to, silence, '--keep=1y')).code !== 0) return false;
         const { entries, uploads } = leftIn(dir);

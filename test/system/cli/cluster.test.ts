@@ -3,7 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, program, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, program, reference, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const place = scratch();

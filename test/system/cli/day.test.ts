@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
+import { sleep } from '../../support/wait.mjs';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 
@@ -198,7 +199,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   it('goes back by time, where a member remembers it', async () => {
     await client.put('past', 'then');
     // Members remember the second.
-    await new Promise((resolve) => setTimeout(resolve, 2000));
+    await sleep(2000);
     const between = new Date().toISOString();
     await client.put('past', 'now');
     const seen = await tsetcd(['get', 'past', `--at=${between}`, '--raw']);

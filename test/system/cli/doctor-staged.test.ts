@@ -12,7 +12,8 @@ import { NetworkAccess } from '../../../src/console/network-access.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, program, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, program, reference, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const all = process.env['TSETCD_DOCTOR'] === 'all';
 const etcdIsHere = reference('etcd') !== undefined;

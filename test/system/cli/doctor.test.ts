@@ -9,7 +9,8 @@ import { TlsFiles } from '../../../src/host/tls-files.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { FakeCluster, type FakeMember } from '../../support/fake-member.ts';
-import { freePorts, oneMember, program, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, oneMember, program, reference, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 interface Report {
   readonly verdict: string;

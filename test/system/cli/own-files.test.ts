@@ -3,7 +3,8 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { oneMember, program, run, scratch, until, type Ran } from '../../support/member.ts';
+import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 describe('commands of our own', { timeout: 60_000 }, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
@@ -72,7 +73,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
   it('a lease that ends is told in JSON where JSON was asked for', async () => {
     const lease = (await tsetcd(['lease', 'grant', '1'])).stdout.split(' ')[1] ?? '';
     const revoked = (async (): Promise<void> => {
-      await new Promise((resolve) => setTimeout(resolve, 300));
+      await sleep(300);
       await tsetcd(['lease', 'revoke', lease]);
     })();
     const { stdout } = await tsetcd(['lease', 'keep-alive', lease, '-w', 'json']);

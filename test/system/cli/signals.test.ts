@@ -5,7 +5,8 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { oneMember, program, run, scratch, until } from '../../support/member.ts';
+import { oneMember, program, run, scratch } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 describe('signals and children', { timeout: 60_000 }, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
@@ -60,7 +61,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     await until('the command', () => command.out.includes('started'));
     for (let i = 0; i < 3; i++) {
       command.child.kill('SIGTERM');
-      await new Promise((resolve) => setTimeout(resolve, 100));
+      await sleep(100);
     }
     expect((await client.get('held/', { prefix: true })).count).toBe(1);
     expect(command.child.exitCode ?? command.child.signalCode).toBeNull();

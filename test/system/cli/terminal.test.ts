@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../src/client/index.ts';
-import { freePorts, oneMember, program, run, until } from '../../support/member.ts';
+import { freePorts, oneMember, program, run } from '../../support/member.ts';
 import { Terminal, type TerminalOptions } from '../../support/terminal.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const ctrlC = '\x03';
 const escape = '\x1b';
@@ -160,7 +161,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     const t = tsetcd(words);
     await t.see('make-mirror');
     const shown = async (): Promise<boolean> => (await piped(['get', 'n/2'])).stdout !== '';
-    while (!(await shown())) await new Promise((r) => setTimeout(r, 50));
+    while (!(await shown())) await sleep(50);
     // Each copy that comes later than the last drawing is drawn.
     for (let i = 0; !/make-mirror: \d+ keys?, \d+ keys?\/s/.test(t.text) && i < 200; i++) await piped(['put', `m/x${i}`, 'x']);
     expect(t.text).toMatch(/make-mirror: \d+ keys?, \d+ keys?\/s/);
@@ -169,7 +170,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     // Under etcd's name the same copies are made, as many, and nothing is drawn.
     await piped(['del', 'n/', '--prefix']);
     const link = at([join(dir, 'etcdctl'), ...words]);
-    while (!(await shown())) await new Promise((r) => setTimeout(r, 50));
+    while (!(await shown())) await sleep(50);
     for (let i = 0; i < 20; i++) await piped(['put', `m/y${i}`, 'x']);
     await until('the last copy', async () => (await piped(['get', 'n/y19'])).stdout !== '');
     link.type(ctrlC);
@@ -192,7 +193,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
       near.pipe(far);
       let due = Promise.resolve();
       far.on('data', (piece) => {
-        due = due.then(() => new Promise((resolve) => setTimeout(resolve, 100))).then(() => void near.write(piece));
+        due = due.then(() => sleep(100)).then(() => void near.write(piece));
       });
       for (const end of [near, far])
         end

@@ -3,8 +3,9 @@ import type { ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { oneMember, reference, run, top, until, type MemberProcess, type Ran } from '../../support/member.ts';
+import { oneMember, reference, run, top, type MemberProcess, type Ran } from '../../support/member.ts';
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
+import { until } from '../../support/wait.mjs';
 
 // Long checks on a machine that may be busy with others.
 vi.setConfig({ testTimeout: 300_000 });

@@ -16,7 +16,8 @@ import {
 } from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { goRecipes as program, GoSide } from '../../support/go-recipes.ts';
-import { oneMember, until } from '../../support/member.ts';
+import { oneMember } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 /** Either server, so that neither program relies on what only one does. */
 async function serve(kind: 'tsetcd' | 'etcd'): Promise<{ readonly endpoint: string; close(): Promise<void> }> {

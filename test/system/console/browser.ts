@@ -3,7 +3,8 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { program, until } from '../../support/member.ts';
+import { program } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 /** Chromium as distributions install it. */
 export const browserPath = (process.env['PATH'] ?? '')

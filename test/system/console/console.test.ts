@@ -8,7 +8,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, type MemberProcess, oneMember, program, reference, run, scratch, top, until } from '../../support/member.ts';
+import { freePorts, type MemberProcess, oneMember, program, reference, run, scratch, top } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { browserPath, exactly, openBrowser, openPage, row, startUi, type Ui, type Watched } from './browser.ts';
 
 const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';

@@ -3,6 +3,7 @@ import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { op } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
+import { sleep } from '../../support/wait.mjs';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { kinds, stage } from './stage.ts';
 
@@ -330,7 +331,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
         .then(...Array.from({ length: 100 }, (_, k) => op.put(`${k % 2 === 0 ? 'mine' : 'busy'}/${i + k}`, 'x')))
         .commit();
       // Above 5,000 a second the server counts changes instead of telling them.
-      await new Promise((resolve) => setTimeout(resolve, 100));
+      await sleep(100);
     }
     await expect.poll(() => page.locator('.live li').count(), patient).toBe(1 + total / 2);
     await at.done(opened);

@@ -3,7 +3,8 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { oneMember, until } from '../../support/member.ts';
+import { oneMember } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { kinds } from './stage.ts';
 

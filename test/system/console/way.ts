@@ -1,5 +1,6 @@
 /** What lies between a browser, its server and a cluster: connections that are cut, slow, or lost without a word. */
 import { type AddressInfo, connect as dial, type Server, type Socket } from 'node:net';
+import { sleep } from '../../support/wait.mjs';
 
 /** Passes each connection on to a port of this machine. */
 export class Way {
@@ -22,7 +23,7 @@ export class Way {
         const [line] = /^[A-Z]+ \/.* HTTP/.exec(text) ?? [];
         if (line !== undefined) this.#asked.set(near, { line, far });
         sent = sent.then(async () => {
-          if (this.delayMs > 0) await new Promise((resolve) => setTimeout(resolve, this.delayMs));
+          if (this.delayMs > 0) await sleep(this.delayMs);
           if (!this.#lost.has(far) && !far.destroyed) far.write(chunk);
         });
       });

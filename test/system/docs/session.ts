@@ -5,7 +5,8 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { freePorts, httpGet, program, scratch, top, until } from '../../support/member.ts';
+import { freePorts, httpGet, program, scratch, top } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { type Program, run } from './programs.ts';
 
 /** Programs that go on until they are ended, and what each says when it serves. A watch says nothing: the member counts it. */

@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { top, until } from '../../support/member.ts';
+import { top } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { type Block, blocksOf, pages } from './page.ts';
 import { faultsOf, programOf } from './programs.ts';
 import { leadsAway, Session } from './session.ts';

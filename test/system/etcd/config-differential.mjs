@@ -11,6 +11,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { sleep } from '../../support/wait.mjs';
 import { referenceEtcd } from './differential/servers.mjs';
 
 const top = join(import.meta.dirname, '../../..');
@@ -429,7 +430,7 @@ async function outcome(kind, { flags, env = {}, file }) {
       serves = true;
       break;
     }
-    await new Promise((r) => setTimeout(r, 30));
+    await sleep(30);
   }
   const hung = ended === undefined && !serves;
   if (ended === undefined) child.kill('SIGKILL');

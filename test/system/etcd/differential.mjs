@@ -6,6 +6,7 @@
 // `lives`: our member has a store cut small, and is killed or stopped every few calls; it may lose its index. `cluster`: three members of ours answer as one,
 // and come back by snapshots. Each run has servers of its own. Ends with status 1 at the first run that differs, after saying where.
 import { parseArgs } from 'node:util';
+import { sleep } from '../../support/wait.mjs';
 import { authRun } from './differential/auth-run.mjs';
 import { difference, Normaliser } from './differential/compare.mjs';
 import { dataRun } from './differential/data-run.mjs';
@@ -105,7 +106,7 @@ class Pair {
     this.note(name, message);
     let answers = await Promise.all(this.#servers.map(fn));
     if (endsMs > 0 && this.differ(...answers) !== undefined) {
-      await new Promise((resolve) => setTimeout(resolve, endsMs));
+      await sleep(endsMs);
       answers = await Promise.all(this.#servers.map(fn));
     }
     return this.#check(name, message, answers);
@@ -171,7 +172,7 @@ for (let seed = first; seed < first + Number(values.runs) && !failed; seed++) {
       pair.reports++;
     } finally {
       pair.close();
-      await Promise.all(servers.map((s) => s.stop()));
+      await Promise.all(servers.map((s) => s.remove()));
     }
     console.log(`seed ${seed} ${kind}: ${pair.calls} calls, ${pair.reports} differences`);
     failed ||= pair.reports > 0;

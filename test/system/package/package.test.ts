@@ -14,7 +14,8 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { freePorts, httpGet, scratch, top, until } from '../../support/member.ts';
+import { freePorts, httpGet, scratch, top } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 /** Blanks and letters beyond ASCII, as in many a home directory. */

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { freePorts, oneMember, scratch, until } from '../../support/member.ts';
+import { freePorts, oneMember, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 const file = join(place.dir, 'audit.jsonl');

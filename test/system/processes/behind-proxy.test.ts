@@ -7,8 +7,9 @@ import { Client } from '../../../src/client/client.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { Http2Proxy } from '../../support/http2-proxy.ts';
-import { oneMember, program, reference, run, scratch, until } from '../../support/member.ts';
+import { oneMember, program, reference, run, scratch } from '../../support/member.ts';
 import { isInstalled, type RunningProxy, startSystemProxy } from '../../support/system-proxies.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -114,7 +115,7 @@ function behind(kind: (typeof kinds)[number]): void {
     watcher.onBatch = (batch) => seen.push(...batch.events.map((e) => String(e.kv?.value)));
     await new Promise<void>((resolve) => (watcher.onCreated = () => resolve()));
     for (const value of ['a', 'b']) {
-      await new Promise((resolve) => setTimeout(resolve, 2_500));
+      await sleep(2_500);
       await direct.put('idle', value);
       await until('the event', () => seen.at(-1) === value);
     }

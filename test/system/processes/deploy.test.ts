@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { flagTable } from '../../../src/server/config/flag-table.ts';
-import { freePorts, MemberProcess, program, run, scratch, top, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, program, run, scratch, top } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 180_000 });
 

@@ -6,7 +6,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { DnsServer } from '../../support/dns.ts';
-import { freePorts, MemberProcess, program, run, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, program, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const ends: (() => unknown)[] = [];
 afterEach(async () => {

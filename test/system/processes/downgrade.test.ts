@@ -3,7 +3,8 @@
 import { beforeAll, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { httpGet, until } from '../../support/member.ts';
+import { httpGet } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 // A busy machine must not cost them their leader.
 const args = ['--downgrade-check-time', '1s', '--heartbeat-interval', '250', '--election-timeout', '4000'];

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { command, type MemberProcess, reference, run, until } from '../../support/member.ts';
+import { command, type MemberProcess, reference, run } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
@@ -108,7 +109,7 @@ it('nor does one that was started shortly before another member was forced', asy
   for (const m of [a, b]) await m.ready();
   for (const name of ['m0', 'm1']) cluster.net?.refuse(name);
   // A second more than the time of the forced start is rounded to.
-  await new Promise((resolve) => setTimeout(resolve, 2000));
+  await sleep(2000);
   c.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
   await c.ready();
   for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);

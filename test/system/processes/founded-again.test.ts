@@ -3,7 +3,8 @@ import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { httpGet, type MemberProcess, program, run, until } from '../../support/member.ts';
+import { httpGet, type MemberProcess, program, run } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster | undefined;
 

@@ -1,7 +1,8 @@
 // `--auto-free-space`: a member that was full takes writes again, without anybody's help.
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { oneMember, until } from '../../support/member.ts';
+import { oneMember } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 it('makes room, and takes back the alarm', { timeout: 120_000 }, async () => {
   const compaction = ['--auto-compaction-mode=revision', '--auto-compaction-retention=10'];

@@ -8,8 +8,9 @@ import { Election, Lock } from '../../../src/api/gen/methods.ts';
 import { Client } from '../../../src/client/client.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { Authority } from '../../support/certificates.ts';
-import { freePorts, oneMember, scratch, until } from '../../support/member.ts';
+import { freePorts, oneMember, scratch } from '../../support/member.ts';
 import { type ProxyProcess, startProxy } from '../../support/proxy.ts';
+import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 60_000 });
 

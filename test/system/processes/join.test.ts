@@ -7,7 +7,8 @@ import { rpc, type Client } from '../../../src/client/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { PeerNet } from '../../support/peer-net.ts';
-import { freePorts, httpGet, type MemberOptions, MemberProcess, program, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, httpGet, type MemberOptions, MemberProcess, program, reference, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 const started: { remove(): Promise<unknown> }[] = [];

@@ -2,7 +2,8 @@
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { freePorts, MemberProcess, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const s = scratch();
 let server: Server | undefined;

@@ -3,7 +3,8 @@ import { afterEach, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { type MemberProcess, oneMember, program, run, until } from '../../support/member.ts';
+import { type MemberProcess, oneMember, program, run } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {

@@ -4,7 +4,8 @@ import { Client } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { oneMember, until } from '../../support/member.ts';
+import { oneMember } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 120_000 });
 

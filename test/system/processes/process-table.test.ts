@@ -3,7 +3,8 @@ import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { httpGet, oneMember, program, scratch, until } from '../../support/member.ts';
+import { httpGet, oneMember, program, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 60_000 });
 

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, rpc } from '../../../src/client/index.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { command, httpGet, type MemberProcess, referenceBin, run, until } from '../../support/member.ts';
+import { command, httpGet, type MemberProcess, referenceBin, run } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
 

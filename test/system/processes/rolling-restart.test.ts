@@ -7,7 +7,8 @@ import { EtcdError } from '../../../src/client/errors.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { reference, until } from '../../support/member.ts';
+import { reference } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 240_000 });
 
@@ -47,7 +48,7 @@ it.each([
         if (!(error instanceof EtcdError)) throw error;
         if (!error.unsent) doubtful.push(error.message);
       }
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await sleep(pauseMs);
     }
     client.close();
   };

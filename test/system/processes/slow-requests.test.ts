@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
-import { type MemberProcess, oneMember, until } from '../../support/member.ts';
+import { type MemberProcess, oneMember } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let member: MemberProcess & { remove(): Promise<void> };
 let client: Client;

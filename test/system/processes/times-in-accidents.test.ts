@@ -8,6 +8,7 @@ import { expect, it } from 'vitest';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { httpGet, type MemberProcess, reference } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
+import { sleep } from '../../support/wait.mjs';
 
 const seconds = Number(process.env['TSETCD_TIMES_SECONDS'] ?? 20);
 const firstSeed = Number(process.env['TSETCD_TIMES_SEED'] ?? 1);
@@ -20,8 +21,6 @@ interface Write {
   readonly sentMs: number;
   readonly ackedMs: number;
 }
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 class Trial {
   readonly #cluster: ProcessCluster;
@@ -61,7 +60,7 @@ class Trial {
       } catch {
         // It may have been written all the same.
       }
-      await pause(pick(4) === 0 ? pick(1500) : pick(20));
+      await sleep(pick(4) === 0 ? pick(1500) : pick(20));
     }
   }
 
@@ -77,38 +76,38 @@ class Trial {
     switch (kind) {
       case 0:
         process.kill(member.pid, 'SIGSTOP');
-        await pause(ms);
+        await sleep(ms);
         process.kill(member.pid, 'SIGCONT');
         break;
       case 1:
         await member.stop(this.#pick(2) === 0 ? 'SIGKILL' : 'SIGTERM');
-        await pause(ms);
+        await sleep(ms);
         member.spawn();
         break;
       case 2:
         for (const other of others) net?.sever(name, other);
-        await pause(ms);
+        await sleep(ms);
         break;
       case 3:
         for (const other of others) net?.cut(other, name);
-        await pause(ms);
+        await sleep(ms);
         break;
       case 4:
         for (const other of others) net?.cut(name, other);
-        await pause(ms);
+        await sleep(ms);
         break;
       case 5:
         // Nothing shows the member that it is told later and later.
         for (let delayMs = 0; delayMs < ms; delayMs += 30) {
           for (const other of others) net?.delay(other, name, delayMs);
-          await pause(100);
+          await sleep(100);
         }
         break;
       case 6:
         await this.#cluster.moveLeader(member).catch(() => undefined);
     }
     net?.heal();
-    if (this.#pick(3) > 0) await pause(this.#pick(5000));
+    if (this.#pick(3) > 0) await sleep(this.#pick(5000));
   }
 
   async #ask(member: MemberProcess, atMs: number): Promise<number> {
@@ -122,7 +121,7 @@ class Trial {
     await this.#cluster.converged();
     // Members compare their clocks, and ask each other for what they missed.
     for (let i = 0; i < 4 && (i === 0 || this.wrong.length > 0); i++) {
-      await pause(7000);
+      await sleep(7000);
       this.wrong = [];
       await this.#askAll();
     }

@@ -15,7 +15,8 @@ import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Listener } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
-import { type MemberProcess, oneMember, until } from '../../support/member.ts';
+import { type MemberProcess, oneMember } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const clock = new RealClock();
 const undo: (() => unknown)[] = [];

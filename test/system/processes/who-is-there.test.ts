@@ -3,7 +3,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { clusterHealth, rpc } from '../../../src/client/index.ts';
 import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { nobody } from '../../support/nobody.ts';
-import { reference, until } from '../../support/member.ts';
+import { reference } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const started: ProcessCluster[] = [];
 afterEach(async () => {

@@ -5,7 +5,8 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { oneMember, program, until } from '../../support/member.ts';
+import { oneMember, program } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const gibibyteInKiB = 1024 * 1024;
 

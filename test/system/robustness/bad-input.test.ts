@@ -7,7 +7,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { methods } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
-import { freePorts, httpGet, MemberProcess, oneMember, reference, scratch, until } from '../../support/member.ts';
+import { freePorts, httpGet, MemberProcess, oneMember, reference, scratch } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const full = process.env['TSETCD_FULL'] !== undefined;
 const place = scratch();
@@ -240,10 +241,10 @@ describe('a connection', () => {
     socket.on('close', () => (closed = true));
     for (const piece of pieces) {
       socket.write(piece);
-      await new Promise((r) => setTimeout(r, 5));
+      await sleep(5);
     }
     await until('an answer or an end', () => closed || answer !== '', 1500).catch(() => undefined);
-    await new Promise((r) => setTimeout(r, 20));
+    await sleep(20);
     socket.destroy();
     return { answer, closed };
   };
@@ -295,7 +296,7 @@ describe('a connection', () => {
       const client = connect({ endpoints: [ours.endpoint] });
       client.watch('k');
       void client.put('cut', 'x').catch(() => undefined);
-      await new Promise((r) => setTimeout(r, i));
+      await sleep(i);
       client.close();
     }
     await until('the watchers to be gone', async () => {

@@ -5,7 +5,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { Code, connect, EtcdError, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { type MemberProcess, until } from '../../support/member.ts';
+import { type MemberProcess } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 import { History } from './history.ts';
 
 const kills = Number(process.env['TSETCD_KILLS'] ?? 2);
@@ -94,7 +95,7 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
           const response = await client.get('kill/0/0').catch(() => undefined);
           const rev = response?.header?.revision;
           if (rev !== undefined && rev < floor) problems.push(`read at ${rev} after ${floor}`);
-          await new Promise((r) => setTimeout(r, 5));
+          await sleep(5);
         }
       };
       const running = Promise.all([...Array.from({ length: writers }, (_, w) => write(w)), read(), read()]);

@@ -4,7 +4,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { corruptStore } from '../../support/corrupt-store.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { type MemberProcess, until } from '../../support/member.ts';
+import { type MemberProcess } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
 let victim: MemberProcess;

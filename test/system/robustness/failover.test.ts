@@ -3,7 +3,8 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, httpGet, type MemberProcess, program, reference, run, until } from '../../support/member.ts';
+import { freePorts, httpGet, type MemberProcess, program, reference, run } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 describe('a client of three members', () => {
   let cluster: ProcessCluster;
@@ -155,7 +156,7 @@ describe('a client of three members', () => {
     await cluster.leader();
     renewals = 0;
     // The next leader gives every lease its whole TTL once more: only renewals carry it over twice that.
-    await new Promise((resolve) => setTimeout(resolve, 2 * ttl * 1000));
+    await sleep(2 * ttl * 1000);
     expect(await client.getText('leased')).toBe('x');
     expect(lost).toBe(0);
     expect(renewals).toBeGreaterThanOrEqual(3);

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { failpointNames } from '../../../src/host/failpoints.ts';
-import { freePorts, oneMember, run, program, until } from '../../support/member.ts';
+import { freePorts, oneMember, run, program } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 describe('a member with GOFAIL_HTTP', () => {
   let member: Awaited<ReturnType<typeof oneMember>>;

@@ -15,7 +15,8 @@ import { RealDisk } from '../../../src/host/real-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { settleDatabase } from '../../../src/server/bootstrap/database-file.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
-import { freePorts, oneMember, program, scratch, until } from '../../support/member.ts';
+import { freePorts, oneMember, program, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { startOn } from './in-process.ts';
 
 const place = scratch();

@@ -5,7 +5,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { oneMember, until, type MemberProcess } from '../../support/member.ts';
+import { oneMember, type MemberProcess } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const full = process.env['TSETCD_FLOOD_SECONDS'] !== undefined;
 const seconds = Number(process.env['TSETCD_FLOOD_SECONDS'] ?? 2);
@@ -39,7 +40,7 @@ class Probe {
     const start = performance.now();
     for (let i = 0; !this.#stop; i++) {
       const wait = start + (i * 1000) / probeRate - performance.now();
-      if (wait > 0) await new Promise((resolve) => setTimeout(resolve, wait));
+      if (wait > 0) await sleep(wait);
       const at = performance.now();
       const one = (i % 2 === 0 ? client.put(`probe/${i % 100}`, 'v') : client.get(`probe/${i % 100}`))
         .then(() => void this.ms.push(performance.now() - at))
@@ -63,7 +64,7 @@ class Probe {
 
 async function probe(ms: number): Promise<Probe> {
   const p = new Probe();
-  await new Promise((resolve) => setTimeout(resolve, ms));
+  await sleep(ms);
   await p.end();
   return p;
 }
@@ -111,7 +112,7 @@ describe(`a flood of ${seconds} s`, () => {
       clearInterval(watching);
       await during.end();
       // Within a second everything is as it was.
-      await new Promise((resolve) => setTimeout(resolve, full ? 1_000 : 0));
+      await sleep(full ? 1_000 : 0);
       const after = full ? await probe(2_000) : undefined;
       expect(member.child?.exitCode).toBe(null);
       // A machine that is busy with other things may hold up anybody; where it is measured nobody is.

@@ -5,7 +5,7 @@
 import { expect } from 'vitest';
 import { type Client, Code, EtcdError, op, rpc, type KeyValue } from '../../../src/client/index.ts';
 import { startMember, type EmbeddedMember } from '../../../src/server/embed.ts';
-import { until } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 /** Whether a failed write may yet have happened. */
 export function isAmbiguous(error: unknown): boolean {

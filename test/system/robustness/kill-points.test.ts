@@ -5,7 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { request } from 'node:http';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { freePorts, oneMember, until, type MemberProcess } from '../../support/member.ts';
+import { freePorts, oneMember, type MemberProcess } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { History, isAmbiguous, type Change } from './history.ts';
 
 const rounds = Number(process.env['TSETCD_KILL_ROUNDS'] ?? 1);

@@ -3,7 +3,8 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
-import { oneMember, until, type MemberProcess } from '../../support/member.ts';
+import { oneMember, type MemberProcess } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const kills = Number(process.env['TSETCD_KILLS'] ?? 8);
 const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
@@ -59,7 +60,7 @@ describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
           } catch (error) {
             // Ambiguous: the value may or may not be there; the next one supersedes it either way.
             if (!(error instanceof EtcdError) || (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded)) throw error;
-            await new Promise((r) => setTimeout(r, 5));
+            await sleep(5);
           }
         }
       };
@@ -68,7 +69,7 @@ describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
       for (let k = 0; k < kills; k++) {
         const before = highest;
         await until('some writes', () => highest > before + 50);
-        await new Promise((r) => setTimeout(r, random.u32() % 300));
+        await sleep(random.u32() % 300);
         await member.stop('SIGKILL');
         const floor = new Map(acked);
         const floorRevision = highest;

@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
-import { freePorts, MemberProcess, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let place: ReturnType<typeof scratch>;
 let members: MemberProcess[] = [];

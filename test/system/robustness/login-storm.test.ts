@@ -9,6 +9,7 @@ import type { Channel } from '../../../src/wire/channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet } from '../../support/member.ts';
+import { sleep } from '../../support/wait.mjs';
 
 const full = process.env['TSETCD_STORM_SECONDS'] !== undefined;
 const seconds = Number(process.env['TSETCD_STORM_SECONDS'] ?? 3);
@@ -42,7 +43,7 @@ async function steadily(rate: number, ms: number, work: (i: number) => Promise<v
   const start = performance.now();
   for (let i = 0; performance.now() - start < ms; i++) {
     const wait = start + (i * 1000) / rate - performance.now();
-    if (wait > 0) await new Promise((resolve) => setTimeout(resolve, wait));
+    if (wait > 0) await sleep(wait);
     open.push(work(i));
   }
   await Promise.all(open);

@@ -4,7 +4,8 @@ import { request } from 'node:https';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
-import { freePorts, MemberProcess, reference, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, reference, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 const live = `${place.dir}/live`;

@@ -4,8 +4,9 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Client, utf8Text } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { type MemberProcess, until } from '../../support/member.ts';
+import { type MemberProcess } from '../../support/member.ts';
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const rounds = Number(process.env['TSETCD_PROXY_ROUNDS'] ?? 1);
 const keys = 5;
@@ -23,8 +24,6 @@ beforeAll(async () => {
   );
 });
 afterAll(() => proxy.remove());
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 it('no event is lost or doubled, a lease stays alive, memory stays bounded', { timeout: 120_000 + rounds * 60_000 }, async () => {
   const direct = connect({ endpoints: cluster.members.map((m) => m.endpoint), requestTimeoutMs: 5000 });
@@ -57,7 +56,7 @@ it('no event is lost or doubled, a lease stays alive, memory stays bounded', { t
         () => written++,
         () => undefined,
       );
-      await pause(2);
+      await sleep(2);
     }
   });
   const progress = async (): Promise<void> => {
@@ -69,7 +68,7 @@ it('no event is lost or doubled, a lease stays alive, memory stays bounded', { t
   for (let round = 0; round < rounds; round++) {
     await progress();
     await proxy.stop('SIGKILL');
-    await pause(100);
+    await sleep(100);
     await proxy.start();
     await progress();
     const victim = cluster.members[round % cluster.members.length] as MemberProcess;

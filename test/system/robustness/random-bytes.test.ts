@@ -15,7 +15,8 @@ import { revokedSerials } from '../../../src/host/crl.ts';
 import { examine, issueCertificate, makeAuthority } from '../../../src/commands/cert/certificates.ts';
 import { messageToJson } from '../../../src/server/http/proto-json.ts';
 import { block, frame, grpcFields, message, parseFrames, preface, u32 } from '../../conformance/wire/raw.ts';
-import { freePorts, MemberProcess, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const inputs = Number(process.env['TSETCD_RANDOM_INPUTS'] ?? 4000);
 const seed = Number(process.env['TSETCD_SEED'] ?? 77);

@@ -19,7 +19,7 @@ import {
 } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { goRecipes, GoSide } from '../../support/go-recipes.ts';
-import { until } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
 let holds: Client;

@@ -3,7 +3,8 @@ import { mkdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, connect, op, rpc } from '../../../src/client/index.ts';
-import { freePorts, MemberProcess, oneMember, reference, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, oneMember, reference, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const key = (bytes: number, tail = 'k'): Buffer => Buffer.concat([Buffer.alloc(bytes - 1, 'a'), Buffer.from(tail)]);
 

@@ -9,6 +9,7 @@ import { SnapshotResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect } from '../../../src/client/index.ts';
 import { diskBytesOf, mb, memoryOf } from '../../support/figures.ts';
 import { oneMember, reference, run, scratch } from '../../support/member.ts';
+import { sleep } from '../../support/wait.mjs';
 
 const seconds = Number(process.env['TSETCD_SNAPSHOT_SECONDS'] ?? 6);
 const bytesPerSecond = 1e6;
@@ -49,7 +50,7 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
             peak.disk = Math.max(peak.disk, diskBytesOf(member.options.dataDir));
           }
           const ahead = puts * 5 - (performance.now() - start);
-          if (ahead > 1) await new Promise((resolve) => setTimeout(resolve, ahead));
+          if (ahead > 1) await sleep(ahead);
         }
       })();
 

@@ -5,6 +5,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
 import { diskBytesOf, handlesOf, mb, memoryOf } from '../../support/figures.ts';
 import { oneMember } from '../../support/member.ts';
+import { sleep } from '../../support/wait.mjs';
 
 const seconds = Number(process.env['TSETCD_SOAK_SECONDS'] ?? 15);
 const keys = 5_000;
@@ -92,7 +93,7 @@ describe(`a soak of ${seconds} s`, () => {
           const { ID } = await visitor.grantLease(5);
           const kept = visitor.keepLease(ID, 5);
           await visitor.put('visitor', String(ID), { lease: ID });
-          await new Promise((resolve) => setTimeout(resolve, 200));
+          await sleep(200);
           kept.stop();
           if (random.u32() % 2 === 0) await visitor.revokeLease(ID);
           visitor.close();
@@ -100,7 +101,7 @@ describe(`a soak of ${seconds} s`, () => {
       })();
       const duties = (async () => {
         for (let n = 1; !over; n++) {
-          await new Promise((resolve) => setTimeout(resolve, 500));
+          await sleep(500);
           const { header } = await client.get('soak/', { countOnly: true });
           await client.compact(Math.max(1, header!.revision - 500)).catch(() => undefined);
           if (n % 10 === 0) await client.call(rpc.Maintenance.defragment, {});
@@ -110,7 +111,7 @@ describe(`a soak of ${seconds} s`, () => {
       const samples: Sample[] = [];
       const start = performance.now();
       while (performance.now() - start < seconds * 1000) {
-        await new Promise((resolve) => setTimeout(resolve, Math.max(250, seconds * 10)));
+        await sleep(Math.max(250, seconds * 10));
         samples.push({
           at: (performance.now() - start) / 1000,
           ...memoryOf(member.pid),

@@ -2,7 +2,8 @@
 import { beforeAll, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, until } from '../../support/member.ts';
+import { freePorts } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
 let control: readonly number[];

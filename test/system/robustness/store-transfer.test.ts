@@ -12,8 +12,9 @@ import { parseTokenOptions } from '../../../src/server/auth/token-options.ts';
 import { buildConfig } from '../../../src/server/config/build-config.ts';
 import { readOptions } from '../../../src/server/config/options.ts';
 import { type RunningServer, startServer } from '../../../src/server/server.ts';
-import { freePorts, until } from '../../support/member.ts';
+import { freePorts } from '../../support/member.ts';
 import { PeerNet } from '../../support/peer-net.ts';
+import { until } from '../../support/wait.mjs';
 
 const keys = 1500;
 const value = 'v'.repeat(1000);

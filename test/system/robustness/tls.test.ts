@@ -6,7 +6,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
-import { freePorts, MemberProcess, reference, run, scratch, until } from '../../support/member.ts';
+import { freePorts, MemberProcess, reference, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const rotations = Number(process.env['TSETCD_ROTATIONS'] ?? 4);
 const place = scratch();

@@ -3,6 +3,7 @@ import { cpSync, rmSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, MemberProcess, program, run } from '../../support/member.ts';
+import { sleep } from '../../support/wait.mjs';
 
 it('a member that lost its disk in a power failure helps nobody to lead without acknowledged writes', { timeout: 180_000 }, async () => {
   const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
@@ -16,7 +17,7 @@ it('a member that lost its disk in a power failure helps nobody to lead without 
 
     // It is the first to start, so that nobody can tell it yet.
     emptied.spawn();
-    await new Promise((resolve) => setTimeout(resolve, 1500));
+    await sleep(1500);
     behind.spawn();
     expect(await emptied.exit).toEqual({ code: 20, signal: null });
     expect(emptied.log).toContain('the others know this member as one that has served');

@@ -5,8 +5,9 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { KV } from '../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../src/api/status.ts';
-import { freePorts, httpGet, oneMember, program, run, until, type MemberProcess } from '../../support/member.ts';
+import { freePorts, httpGet, oneMember, program, run, type MemberProcess } from '../../support/member.ts';
 import { TestCluster } from '../../unit/server/consensus/cluster.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 const ended: (() => Promise<void>)[] = [];
 afterAll(async () => {
@@ -35,7 +36,7 @@ describe('a client', () => {
     for (let i = 0; Date.now() - start < seconds * 1000; i++) {
       // Many at once, after a pause in which the token has ended.
       await Promise.all(Array.from({ length: 10 }, (_, k) => client.put(`k${k}`, String(i))));
-      await new Promise((resolve) => setTimeout(resolve, 1200));
+      await sleep(1200);
     }
     const spent = Math.ceil((Date.now() - start) / 1000);
     expect(await logins()).toBeGreaterThanOrEqual(2);

@@ -10,8 +10,9 @@ import { Auth, KV, methods } from '../../../src/api/gen/methods.ts';
 import { RpcError } from '../../../src/api/status.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
-import { freePorts, httpGet, MemberProcess, program, run, scratch, until } from '../../support/member.ts';
+import { freePorts, httpGet, MemberProcess, program, run, scratch } from '../../support/member.ts';
 import { frame, preface } from '../../conformance/wire/raw.ts';
+import { until } from '../../support/wait.mjs';
 
 const place = scratch();
 const dataDir = join(place.dir, 'data');

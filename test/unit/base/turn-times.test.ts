@@ -1,18 +1,18 @@
 // The longest time of each kind of work, since the last reading.
 import { expect, it } from 'vitest';
 import { TurnTimes } from '../../../src/base/turn-times.ts';
-import { TestClock } from '../server/mvcc/test-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 it('tells the longest time of each kind of work, and begins anew with each reading', () => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000 });
   const turns = new TurnTimes();
   const store = turns.measured(clock, 'store');
   const ran: string[] = [];
   const work = (name: string, ms: number) => (): void => {
     ran.push(name);
-    clock.lookMs = ms;
+    clock.msPerRead = ms;
     clock.mono();
-    clock.lookMs = 0;
+    clock.msPerRead = 0;
   };
   store.defer(work('deferred', 3));
   store.after(10, work('timer', 7));

@@ -7,6 +7,7 @@ import { Connection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { isWrite, mayRetry, mayRetryAuth } from '../../../src/client/retry.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
+import { sleep } from '../../support/wait.mjs';
 
 const away = (unsent: boolean): RpcError => new RpcError({ code: Code.Unavailable, message: 'connection error' }, { unsent });
 
@@ -101,7 +102,7 @@ describe('failover', () => {
             ready: false,
             connect: async () => {
               const ms = come[target.text];
-              await new Promise((resolve) => setTimeout(resolve, ms ?? connectTimeoutMs));
+              await sleep(ms ?? connectTimeoutMs);
               if (ms === undefined) throw away(true);
               channel.ready = true;
             },
@@ -150,7 +151,7 @@ describe('failover', () => {
     it('uses those that come later', async () => {
       const { made, calls } = dialled({ a: 1, b: 2 });
       await made.call(KV.range, { key: Buffer.from('k') });
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await sleep(20);
       for (let i = 0; i < 4; i++) await made.call(KV.range, { key: Buffer.from('k') });
       expect(new Set(calls)).toEqual(new Set(['a', 'b']));
     });

@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
 import { Logins } from '../../../src/console/logins.ts';
-import { StepClock } from '../store/step-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 it('visitors go on with the last answer while the cluster is silent, and by the members that they have found', async () => {
-  const clock = new StepClock();
+  const clock = new FakeClock();
   let answers = true;
   const client = {
     endpoints: ['dead:1'],

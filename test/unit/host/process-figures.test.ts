@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { processFigures } from '../../../src/host/process-figures.ts';
 import { startRuntimeFigures } from '../../../src/host/runtime-figures.ts';
-import { until } from '../../support/member.ts';
+import { sleep, until } from '../../support/wait.mjs';
 
 /** Keeps the event loop from everything else. */
 function block(ms: number): void {
@@ -54,7 +54,7 @@ it('the event loop tells how late it runs and how busy it is, since the last loo
     ],
   });
   // What runs late is seen between two looks of the measuring, each 20 ms.
-  const looks = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 50));
+  const looks = (): Promise<void> => sleep(50);
   let latest = 0;
   await until('a stall to show', async () => {
     await looks();

@@ -1,6 +1,7 @@
 // An interval keeps to its beat, whatever comes late.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { RealClock } from '../../../src/host/real-clock.ts';
+import { sleep } from '../../support/wait.mjs';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -45,7 +46,7 @@ describe('an interval', () => {
       // Timers of the clock keep no process alive.
       setTimeout(() => resolve(), 60_000).unref();
     });
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await sleep(20);
     expect(ticks).toBe(3);
   });
 });

@@ -11,12 +11,12 @@ import {
   writeAnew,
 } from '../../../src/store/failed-sync.ts';
 import { type SickFiles, type SickOp, SimDisk } from '../../simulation/sim-disk.ts';
-import { StepClock } from './step-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 const failed = new DiskError({ code: 'EIO', op: 'sync', path: 'data/log' });
 
 function newDisk(): SimDisk {
-  const disk = new SimDisk({ clock: new StepClock(), random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
+  const disk = new SimDisk({ clock: new FakeClock(), random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
   disk.mkdir('data', 0o700);
   disk.settle();
   return disk;

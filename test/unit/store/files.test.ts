@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { copyContent, makeDirs, parentOf, removeInBackground, tryUnlink, usedBytes } from '../../../src/store/files.ts';
 import { SimDisk } from '../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
-import { ManualClock } from './revlog/harness.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 const makeDisk = (): FaultyDisk => new FaultyDisk({ defer: (fn) => fn() });
 const block = 1 << 20;
@@ -84,7 +84,7 @@ it.each<[string, string | undefined, readonly string[]]>([
   ['one that cannot be renamed', 'rename', ['aside', 'dir', 'other']],
   ['one whose files cannot be removed', 'unlink', ['aside', 'other']],
 ])('removes %s in the background, and says when it is over', (_, failing, left) => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   for (const name of ['top/dir', 'top/aside', 'top/other']) disk.mkdir(name, 0o700);
   for (const name of ['a', 'b']) disk.open(`top/dir/${name}`, { write: true, create: true }).close();
@@ -95,7 +95,7 @@ it.each<[string, string | undefined, readonly string[]]>([
     removeInBackground({ disk, dir, aside: 'top/aside', submit: (ops, done) => (thread.submit(ops, done), true), done: () => over++ });
   remove('top/dir');
   expect(disk.stat('top/dir') === undefined).toBe(failing !== 'rename');
-  while (clock.turn());
+  while (clock.step());
   expect([disk.list('top'), over]).toEqual([left, 1]);
   remove('top/none');
   expect([disk.list('top'), over]).toEqual([left, 2]);

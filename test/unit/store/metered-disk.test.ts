@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { MeteredDisk } from '../../../src/store/metered-disk.ts';
-import { StepClock } from './step-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 it('tells how long jobs with a sync took, and no others', async () => {
-  const clock = new StepClock();
+  const clock = new FakeClock();
   const times: number[] = [];
   // Each job of this disk takes 7 ms.
   const slow = { mono: () => clock.mono(), defer: (fn: () => void) => void clock.after(7, fn) };

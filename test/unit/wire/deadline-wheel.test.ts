@@ -1,12 +1,12 @@
 // Deadlines to the slot: never early, and with the next turn of the wheel.
 import { beforeEach, expect, it } from 'vitest';
 import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
-import { TestClock } from '../../conformance/wire/raw.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
-let clock: TestClock;
+let clock: FakeClock;
 let wheel: DeadlineWheel;
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   wheel = new DeadlineWheel(clock);
 });
 

@@ -8,7 +8,8 @@ import { HandlerTable, type StreamCall, type UnaryCall } from '../../../src/wire
 import { canceledStatus, closedStatus, deadlineStatus } from '../../../src/wire/channel-options.ts';
 import { InProcessChannel, type InProcessOptions } from '../../../src/wire/in-process.ts';
 import type { WireObserver } from '../../../src/wire/observer.ts';
-import { TestClock } from '../../conformance/wire/raw.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { nextTurn } from '../../support/wait.mjs';
 
 type RangeCall = UnaryCall<{ readonly key: Uint8Array }, object>;
 type LeaseCall = StreamCall<{ readonly ID: bigint }, object>;
@@ -17,7 +18,7 @@ interface Ended {
   readonly ms: number;
 }
 
-let clock: TestClock;
+let clock: FakeClock;
 let channel: InProcessChannel;
 let ranges: RangeCall[];
 let leases: LeaseCall[];
@@ -49,14 +50,13 @@ function open(more: Partial<InProcessOptions> = {}): InProcessChannel {
 }
 
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   [ranges, leases, bugs] = [[], [], []];
   counted = { started: 0, ended: [], received: [], sent: [], spans: [] };
   answer = () => {};
   channel = open();
 });
 
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const range = (options?: Parameters<InProcessChannel['unary']>[2]): Promise<unknown> =>
   channel.unary(KV.range, { key: Buffer.from('k') }, options).catch((error: unknown) => error);
 const reply = { header: undefined, kvs: [], more: false, count: 3 };
@@ -165,7 +165,7 @@ describe('a caller', () => {
     await expect(channel.unary(KV.put, {})).rejects.toMatchObject({ status, unsent: true });
     const ends: Status[] = [];
     channel.stream(KV.rangeStream).onEnd = (s) => ends.push(s);
-    await settled();
+    await nextTurn();
     expect(ends).toEqual([{ ...status, message: 'unknown method RangeStream for service etcdserverpb.KV' }]);
   });
 
@@ -235,7 +235,7 @@ describe('a stream', () => {
     client.halfClose();
     client.halfClose();
     client.send(request(3n));
-    await settled();
+    await nextTurn();
     expect(asked).toEqual([1n, 2n, 'end']);
     expect(seen).toEqual([2n, 3n, 9n, ok]);
     expect(counted).toMatchObject({ started: 1, ended: [{ code: 0 }], received: [2, 2], spans: [0] });
@@ -256,16 +256,16 @@ describe('a stream', () => {
     client.halfClose();
     client.pause();
     server.send(response(2n));
-    await settled();
+    await nextTurn();
     expect([asked, seen, server.bufferedBytes > 0]).toEqual([[], [], true]);
     server.resume();
-    await settled();
+    await nextTurn();
     expect(asked).toEqual([1n, 'end']);
     server.fail(errors.noLeader);
-    await settled();
+    await nextTurn();
     expect(seen).toEqual([]);
     client.resume();
-    await settled();
+    await nextTurn();
     expect([seen, server.bufferedBytes]).toEqual([[2n, errors.noLeader], 0]);
   });
 
@@ -276,13 +276,13 @@ describe('a stream', () => {
     client.pause();
     const room = Array.from({ length: 8 }, () => server.sendEncoded([large]));
     expect(room).toEqual([true, true, true, true, true, true, true, false]);
-    await settled();
+    await nextTurn();
     expect(drained).toBe(0);
     client.resume();
-    await settled();
+    await nextTurn();
     expect([drained, server.bufferedBytes, seen.length]).toEqual([1, 0, 8]);
     server.send(response(1n));
-    await settled();
+    await nextTurn();
     expect(drained).toBe(1);
   });
 
@@ -294,10 +294,10 @@ describe('a stream', () => {
     client.cancel();
     client.cancel();
     client.send(request(1n));
-    await settled();
+    await nextTurn();
     expect([seen, cancels, server.cancelled]).toEqual([[canceledStatus], 1, true]);
     const aborted = begin({ signal: AbortSignal.abort() });
-    await settled();
+    await nextTurn();
     expect([seen.length, aborted.server]).toEqual([2, server]);
   });
 
@@ -315,14 +315,14 @@ describe('a stream', () => {
         while (server.sendEncoded([large]));
         client.resume();
       }
-      await settled();
+      await nextTurn();
       expect(seen.at(-1), where).toEqual(errors.compacted);
     }
     const table = new HandlerTable();
     table.addStream(Lease.leaseKeepAlive, thrower);
     channel = open({ table });
     begin();
-    await settled();
+    await nextTurn();
     expect([seen.at(-1), bugs]).toEqual([errors.compacted, []]);
   });
 });

@@ -10,7 +10,8 @@ import { KeepalivePolicy, keepalivePeriodMs } from '../../../src/wire/keepalive.
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { MessageReader } from '../../../src/wire/message-reader.ts';
 import { BadBinaryMetadata, decodeBinary, metadataOf } from '../../../src/wire/metadata.ts';
-import { TestClock, message } from '../../conformance/wire/raw.ts';
+import { message } from '../../conformance/wire/raw.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 const latin1 = (b: Buffer): string => b.toString('latin1');
 
@@ -63,8 +64,8 @@ describe('deadline wheel', () => {
     deadlineNext: DeadlineEntry | undefined;
     firedAt = -1;
     then: () => void = () => {};
-    readonly #clock: TestClock;
-    constructor(clock: TestClock, deadline: number) {
+    readonly #clock: FakeClock;
+    constructor(clock: FakeClock, deadline: number) {
       this.#clock = clock;
       this.deadline = deadline;
     }
@@ -76,7 +77,7 @@ describe('deadline wheel', () => {
   }
 
   it('fires each once, not early and at most two slots late', () => {
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const wheel = new DeadlineWheel(clock);
     const r = new SeededRandom(3);
     const entries = Array.from({ length: 2_000 }, () => new Entry(clock, clock.now + (r.u32() % 40_000)));
@@ -96,7 +97,7 @@ describe('deadline wheel', () => {
   });
 
   it('catches up after a stall, and survives entries that disarm others', () => {
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const wheel = new DeadlineWheel(clock);
     const a = new Entry(clock, clock.now + 100);
     const b = new Entry(clock, clock.now + 101);

@@ -9,8 +9,8 @@ import {
   Session,
   type Client,
 } from '../../../../src/client/index.ts';
-import { until } from '../../../support/member.ts';
 import { memberForEach } from '../../../support/own-member.ts';
+import { until } from '../../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));

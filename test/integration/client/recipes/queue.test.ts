@@ -1,8 +1,8 @@
 // Queues: order, several readers, readers that die or give up, and keys as etcd's Go recipes have them.
 import { describe, expect, it } from 'vitest';
 import { LeaseExpiredError, PriorityQueue, Queue, Session, utf8Text, type Client } from '../../../../src/client/index.ts';
-import { until } from '../../../support/member.ts';
 import { memberForEach } from '../../../support/own-member.ts';
+import { until } from '../../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Barrier, connect, Queue, RWMutex, Session, Topic, watchService } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';
-import { freePorts, until } from '../../../support/member.ts';
+import { freePorts } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 it('everybody who waits is served after a restart and a compaction', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'tsetcd-test-'));

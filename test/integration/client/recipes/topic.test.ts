@@ -1,8 +1,8 @@
 // Topics and periodic tasks: positions that outlive their subscribers, compactions in between, runners that take over.
 import { describe, expect, it } from 'vitest';
 import { runPeriodically, SupersededError, Topic, type Client } from '../../../../src/client/index.ts';
-import { until } from '../../../support/member.ts';
 import { memberForEach } from '../../../support/own-member.ts';
+import { sleep, until } from '../../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));
@@ -94,7 +94,7 @@ describe('periodic task', () => {
         // A lock that is taken away in the middle of a run is the other's at once.
         if (!died) expect(running).toBe(1);
         runs.push([i, due.getTime()]);
-        await new Promise((r) => setTimeout(r, 5));
+        await sleep(5);
         running--;
       }),
     );

@@ -20,6 +20,7 @@ import * as confirm from '../../../../src/commands/cli/confirm.ts';
 import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { reference, run, scratch } from '../../../support/member.ts';
 import { nobody } from '../../../support/nobody.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 let desk: Desk;
 const place = scratch();
@@ -173,7 +174,7 @@ describe('encrypted', () => {
 describe('an earlier one', () => {
   it('by its name, or by a time', async () => {
     const first = await made('times');
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await sleep(5);
     const between = new Date().toISOString();
     const second = await made('times');
     const taken = async (...words: string[]): Promise<string> => {
@@ -370,7 +371,7 @@ describe('run', () => {
     await expect.poll(() => namesIn('every').length, { timeout: 30_000 }).toBeGreaterThan(1);
     // As when its disk is not mounted any more.
     renameSync(at('every'), at('elsewhere'));
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await sleep(2500);
     running.interrupt();
     expect(await running.done).toMatchObject({ code: 0, stderr: expect.stringContaining(`${at('every')} is not there`) as string });
     expect(readdirSync(place.dir)).not.toContain('every');

@@ -12,6 +12,7 @@ import { BackupKey } from '../../../../src/commands/backup/sealed-file.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
 import { replace } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 const tmp = scratch();
 const disk = new RealDisk();
@@ -142,7 +143,7 @@ describe('a backup', () => {
   it('has the time of its snapshot, not that of the run', async () => {
     const timeMs = Date.UTC(2026, 0, 2);
     const take: MakeOptions['take'] = async (write) => {
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
       write(text);
       return member;
     };
@@ -225,7 +226,7 @@ describe('a backup', () => {
     );
     for (const until = Date.now() + 1.5 * silenceMs; Date.now() < until;) {
       await makeBackup(options(place, { silenceMs }));
-      await new Promise((resolve) => setTimeout(resolve, 100));
+      await sleep(100);
     }
     go();
     const { entry } = await slow;

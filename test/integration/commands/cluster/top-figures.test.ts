@@ -12,6 +12,7 @@ import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, replace } from '../../../support/command-line.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../scripted-member.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 describe('figures', () => {
   let one: ScriptedMember;
@@ -237,7 +238,7 @@ describe('at a terminal', () => {
     expect(top.stdout).toMatch(/\r\npaused: p goes on, q ends\x1b\[K\x1b\[J$/);
     const halted = top.stdout;
     await desk.put({ a: '1' });
-    await new Promise((resolve) => setTimeout(resolve, 700));
+    await sleep(700);
     expect(top.stdout).toBe(halted);
     Keyboard.last.type('p');
     expect(top.stdout).toMatch(/every 0\.5 s: p halts, q ends\x1b\[K\x1b\[J$/);

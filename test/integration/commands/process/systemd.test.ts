@@ -4,7 +4,8 @@ import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { notifySystemd } from '../../../../src/commands/process/systemd.ts';
-import { scratch, until } from '../../../support/member.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const place = scratch();
 const path = process.env['PATH'];

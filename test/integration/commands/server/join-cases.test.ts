@@ -15,6 +15,7 @@ import type { RunningServer } from '../../../../src/server/server.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 const open: { close(): unknown }[] = [];
 afterEach(async () => {
@@ -223,7 +224,7 @@ describe('the vote of a learner', () => {
   it('is not asked for by a voter, nor again after a refusal that stays', async () => {
     expect(asked(false).told).toEqual([]);
     const { times } = asked(true, errors.memberNotFound, undefined);
-    await new Promise((resolve) => setTimeout(resolve, 700));
+    await sleep(700);
     expect(times()).toBe(1);
   });
 });

@@ -5,7 +5,8 @@ import { errors } from '../../../../src/api/status.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import type { RunningServer } from '../../../../src/server/server.ts';
-import { TestCluster, until } from '../../../unit/server/consensus/cluster.ts';
+import { TestCluster } from '../../../unit/server/consensus/cluster.ts';
+import { until } from '../../../support/wait.mjs';
 
 const bytes = (s: string): Uint8Array => Buffer.from(s);
 const put = (s: RunningServer, key: string, value: string): Promise<unknown> =>

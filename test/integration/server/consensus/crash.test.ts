@@ -17,7 +17,7 @@ import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL, type WalOptions } from '../../../../src/server/wal/wal.ts';
 import { SimCrash, SimDisk, type DiskFaults } from '../../../simulation/sim-disk.ts';
 import { raftConfig, voters } from '../../../unit/raft/support.ts';
-import { StepClock } from '../../../unit/store/step-clock.ts';
+import { FakeClock, whileAlive } from '../../../support/fake-clock.ts';
 
 const walDir = 'data/wal';
 const snapDir = 'data/snap';
@@ -91,7 +91,7 @@ class Follower {
   readonly leader = new Leader();
   readonly random: SeededRandom;
   readonly keep: number;
-  readonly #clock = new StepClock();
+  readonly #clock = new FakeClock();
   loop: ReadyLoop | undefined;
   lost = false;
   readonly seen = { ownSnapshots: 0, received: 0, purged: 0, crashes: 0, failures: 0 };
@@ -111,23 +111,7 @@ class Follower {
   /** Whatever a former life had under way is gone with it. */
   #clockOfLife(): Clock {
     const life = ++this.#life;
-    const alive = (fn: () => void) => (): void => {
-      if (life === this.#life) fn();
-    };
-    const clock = this.#clock;
-    return {
-      mono: () => clock.mono(),
-      wall: () => clock.wall(),
-      after: (ms, fn) => clock.after(ms, alive(fn)),
-      every: (ms, fn) => {
-        const timer = clock.every(ms, () => {
-          if (life === this.#life) fn();
-          else timer.cancel();
-        });
-        return timer;
-      },
-      defer: (fn) => clock.defer(alive(fn)),
-    };
+    return whileAlive(this.#clock, () => life === this.#life);
   }
 
   /** A start as `bootstrap` makes it. */

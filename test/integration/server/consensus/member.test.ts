@@ -7,7 +7,8 @@ import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { TestCluster, until } from '../../../unit/server/consensus/cluster.ts';
+import { TestCluster } from '../../../unit/server/consensus/cluster.ts';
+import { sleep, until } from '../../../support/wait.mjs';
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -29,7 +30,7 @@ it('one that joined and went down before it had applied anything waits for the o
   await until('the member', () => cluster.servers.has('a'));
   const { member } = cluster.servers.get('a')!;
   defer.mockClear();
-  await new Promise((resolve) => setTimeout(resolve, 200));
+  await sleep(200);
   // A few for each of some ten ticks.
   expect(defer.mock.calls.length).toBeLessThan(100);
   expect(member.isLeader).toBe(false);
@@ -115,7 +116,7 @@ describe('two members', () => {
     await until('three heartbeats', () => Date.now() > since + 100);
     answers.length = 0;
     renew();
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
     expect(answers).toEqual([]);
     setFailpoints(undefined);
     for (const go of held) go();

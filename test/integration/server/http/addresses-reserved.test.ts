@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import { addressText, ReservedPort } from '../../../../src/server/http/addresses.ts';
 import { scratch } from '../../../support/member.ts';
-import { dial, settled, until } from '../../wire/peers.ts';
+import { dial, settled } from '../../wire/peers.ts';
+import { until } from '../../../support/wait.mjs';
 
 it('a port is nobody else’s from then on, and who comes early is served late', async () => {
   const port = await ReservedPort.reserve('http://127.0.0.1:0');

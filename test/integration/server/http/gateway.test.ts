@@ -4,6 +4,7 @@ import http from 'node:http';
 import net from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 describe('over the network', () => {
   let member: EmbeddedMember;
@@ -25,7 +26,7 @@ describe('over the network', () => {
       void (async () => {
         for (const piece of pieces) {
           request.write(piece);
-          await new Promise((next) => setTimeout(next, 5));
+          await sleep(5);
         }
         request.end();
       })();
@@ -236,7 +237,7 @@ class WebSocketClient {
   async #take(list: string[]): Promise<string> {
     for (let i = 0; list.length === 0; i++) {
       if (i > 2000) throw new Error('no message');
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await sleep(5);
     }
     return list.shift()!;
   }

@@ -13,7 +13,8 @@ import { nullTransport } from '../../../../src/server/consensus/peer-transport.t
 import { DamagedRows } from '../../../../src/server/maintenance/damaged-rows.ts';
 import { CorruptError, type RowScan } from '../../../../src/store/backend.ts';
 import { ModelBackend } from '../../../unit/server/mvcc/model-backend.ts';
-import { ManualClock } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 const damaged = 'a key of this request is damaged on disk';
 const places: string[] = [];
@@ -56,7 +57,7 @@ async function alarms(member: EmbeddedMember): Promise<number[]> {
 }
 
 async function corruptRaised(member: EmbeddedMember): Promise<void> {
-  while (!(await alarms(member)).includes(AlarmType.CORRUPT)) await new Promise((resolve) => setTimeout(resolve, 10));
+  while (!(await alarms(member)).includes(AlarmType.CORRUPT)) await sleep(10);
 }
 
 describe('a damaged row', () => {
@@ -216,7 +217,7 @@ it('asks nothing of a closed store for the alarm that is still to be raised', ()
 });
 
 it('searches no longer than a new member waits, who then checks all rows', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const backend = new ModelBackend();
   let read = 0;
   const row = { value: Buffer.alloc(100_000) };
@@ -232,6 +233,6 @@ it('searches no longer than a new member waits, who then checks all rows', () =>
   });
   let done = 0;
   search.inspect(() => done++);
-  while (clock.turn());
+  while (clock.step());
   expect([done, Math.round(read / 100)]).toEqual([1, 30]);
 });

@@ -83,7 +83,7 @@ describe.each(seeds)('seed %d', (seed) => {
     };
 
     for (let i = 0; i < opsPerSeed; i++) {
-      h.clock.lookMs = pick(4) === 0 ? 1 : 0;
+      h.clock.msPerRead = pick(4) === 0 ? 1 : 0;
       const kind = pick(100);
       if (kind < 60) {
         const ops = kind < 45 ? 1 : 1 + pick(6);

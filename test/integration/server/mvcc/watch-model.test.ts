@@ -198,7 +198,7 @@ describe.each([1, 2, 3, 4])('seed %d', (seed) => {
 
     for (let i = 0; i < 4; i++) openStream();
     for (let i = 0; i < 5000; i++) {
-      h.clock.lookMs = pick(3) === 0 ? 1 : 0;
+      h.clock.msPerRead = pick(3) === 0 ? 1 : 0;
       const kind = pick(100);
       if (kind < 55) write();
       else if (kind < 62) openWatch();

@@ -9,7 +9,8 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { type Client, connect } from '../../../../src/client/index.ts';
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
-import { freePorts, scratch, until } from '../../../support/member.ts';
+import { freePorts, scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 type Entry = Readonly<Record<string, unknown>>;
 interface Deed {

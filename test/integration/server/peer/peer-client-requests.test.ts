@@ -4,7 +4,8 @@ import { type AddressInfo, createServer as createNetServer, type LookupFunction,
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Answer, type AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { scratch, until } from '../../../support/member.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const place = scratch();
 let server: Server;

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type Answer, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { Authority } from '../../../support/certificates.ts';
-import { scratch, until } from '../../../support/member.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const place = scratch();
 let server: Server;

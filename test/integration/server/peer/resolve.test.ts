@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { candidates, parseResolvConf, peerLookup } from '../../../../src/server/peer/resolve.ts';
 import { DnsServer } from '../../../support/dns.ts';
-import { scratch, until } from '../../../support/member.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const place = scratch();
 const files = { hosts: join(place.dir, 'hosts'), resolv: join(place.dir, 'resolv.conf') };

@@ -7,10 +7,10 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { sendSnapshot } from '../../../../src/server/peer/snapshot-sender.ts';
 import type { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
-import { until } from '../../../support/member.ts';
-import { ManualClock } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/wait.mjs';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let server: Server;
 let client: PeerClient;
 /** What is answered when all has come; nothing when there is none. */
@@ -22,7 +22,7 @@ let give: ((piece: Uint8Array | undefined) => void) | undefined;
 let counted: () => void;
 
 beforeEach(async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [answer, outcomes, give] = [undefined, [], undefined];
   server = createServer((request, response) => {
     request.resume();
@@ -54,7 +54,7 @@ function send(more: Partial<Message> = {}): void {
 }
 /** Looks are fifteen seconds apart. */
 const looks = (count: number): void => {
-  for (let i = 0; i < count; i++) clock.turn();
+  for (let i = 0; i < count; i++) clock.step();
 };
 
 it.each([100, 300_000])('a piece of %i bytes that was taken begins the minute anew', async (bytes) => {

@@ -9,15 +9,15 @@ import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { sendSnapshot } from '../../../../src/server/peer/snapshot-sender.ts';
 import type { Upload } from '../../../../src/server/peer/upload.ts';
 import type { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
-import { until } from '../../../support/member.ts';
-import { ManualClock } from '../../../unit/store/revlog/harness.ts';
 import { nobody } from '../../../support/nobody.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/wait.mjs';
 
 type Outcome = { readonly error: string | undefined; readonly bytes: number; readonly answer: unknown };
 
 const message = { ...newMessage(MessageType.MsgSnap, 2n), from: 1n };
 const database = Buffer.alloc(300_000, 'd');
-let clock: ManualClock;
+let clock: FakeClock;
 let server: Server;
 let client: PeerClient;
 let answer: (request: IncomingMessage, response: ServerResponse) => void;
@@ -30,7 +30,7 @@ let lent: number;
 let closed: number;
 
 beforeEach(async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [received, outcomes, lent, closed] = [[], [], 0, 0];
   answer = (_request, response) => void response.writeHead(204).end();
   server = createServer((request, response) => {
@@ -91,7 +91,7 @@ it('is the message behind its length, then the file', async () => {
   expect(body.subarray(8).equals(Buffer.concat([encoded, database]))).toBe(true);
   await until('all pieces to come back', () => lent === 0);
   // Nothing looks after it any more.
-  expect([closed, clock.turn()]).toEqual([1, false]);
+  expect([closed, clock.step()]).toEqual([1, false]);
 });
 
 it('is refused with a status and a reason, which says nothing against the URL', async () => {
@@ -120,9 +120,9 @@ it('is given up when the peer does not answer for a minute, and the next URL is 
   const { url } = client;
   send();
   await until('it to arrive', () => received.length === 1);
-  for (let i = 0; i < 4; i++) clock.turn();
+  for (let i = 0; i < 4; i++) clock.step();
   expect([clock.now, outcomes]).toEqual([60_000, []]);
-  clock.turn();
+  clock.step();
   expect(outcomes).toMatchObject([{ error: 'i/o timeout' }]);
   expect([closed, client.url === url]).toEqual([1, false]);
 });
@@ -132,7 +132,7 @@ it('an answer without an end counts after five seconds', async () => {
   send();
   await until('it to arrive', () => received.length === 1);
   await until('the answer to begin', () => {
-    if (clock.now === 0 && outcomes.length === 0) clock.turn(5000);
+    if (clock.now === 0 && outcomes.length === 0) clock.step(5000);
     return outcomes.length > 0;
   });
   expect([clock.now, outcomes[0]?.answer]).toEqual([5000, expect.objectContaining({ status: 500 })]);
@@ -146,13 +146,13 @@ it.each<[string, () => unknown, string]>([
   begin();
   await over();
   expect(outcomes).toMatchObject([{ error, answer: undefined }]);
-  expect([closed, clock.turn()]).toEqual([1, false]);
+  expect([closed, clock.step()]).toEqual([1, false]);
 });
 
 it('takes as long to be counted as it needs', async () => {
   let counted: (bytes: number) => void = () => undefined;
   send(Infinity, new Promise((resolve) => (counted = resolve)));
-  for (let i = 0; i < 8; i++) clock.turn();
+  for (let i = 0; i < 8; i++) clock.step();
   expect([clock.now, received, outcomes]).toEqual([120_000, [], []]);
   counted(database.length);
   await over();

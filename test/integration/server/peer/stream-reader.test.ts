@@ -9,7 +9,7 @@ import { MessageType } from '../../../../src/raft/types.ts';
 import { encoderOf } from '../../../../src/server/peer/framing.ts';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { StreamReader, type StreamReaderOptions } from '../../../../src/server/peer/stream-reader.ts';
-import { until } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const readTimeoutMs = 1000;
 

@@ -12,8 +12,8 @@ import { MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
-import { until } from '../../../support/member.ts';
 import { nobody } from '../../../support/nobody.ts';
+import { until } from '../../../support/wait.mjs';
 
 const [self, other, third, gone] = [1n, 2n, 3n, 5n];
 let server: Server;

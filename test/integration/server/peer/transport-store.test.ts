@@ -8,8 +8,8 @@ import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
-import { until } from '../../../support/member.ts';
 import { Leader, snapshotOf } from '../../../unit/server/peer/store-delivery.ts';
+import { until } from '../../../support/wait.mjs';
 
 const [self, other] = [1n, 2n];
 const nothing = '{"format":1,"isBusy":false,"files":{}}';
@@ -78,7 +78,7 @@ async function send(): Promise<string | undefined> {
   });
   await until('an outcome', () => {
     // Disk threads of the leader.
-    while (leader.clock.turn(0));
+    while (leader.clock.step(0));
     return events.slice(known).some((e) => e !== 'released');
   });
   return events.slice(known).join(', ');

@@ -12,8 +12,8 @@ import { decoderOf } from '../../../../src/server/peer/framing.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { until } from '../../../support/member.ts';
-import { ManualClock } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/wait.mjs';
 
 const [self, other, third, stranger] = [1n, 2n, 3n, 4n];
 
@@ -38,7 +38,7 @@ class Stream {
   }
 }
 
-let clock: ManualClock;
+let clock: FakeClock;
 /** A peer port that answers nothing: what is open stays so until this side ends it. */
 let server: Server;
 let urls: string[];
@@ -50,7 +50,7 @@ let ended: string[];
 let transport: HttpTransport;
 
 beforeEach(async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   // What is cut after a test is heard of late, and is nothing of the next one.
   const [asked, got, over]: [string[], bigint[], string[]] = [[], [], []];
   [paths, posted, ended] = [asked, got, over];
@@ -109,7 +109,7 @@ describe('a peer', () => {
     await until('both questions', () => paths.length === 2);
     expect(paths.sort()).toEqual(['/raft/stream/message/1', '/raft/stream/msgapp/1']);
     const beats = [999, 1000, 1999, 2000].map((ms) => {
-      while (clock.turn(ms - clock.now));
+      while (clock.step(ms - clock.now));
       clock.now = ms;
       return stream.writes.length;
     });
@@ -214,7 +214,7 @@ it('without a leader to ask nobody renews, finds or promotes anything', () => {
   transport.renewLease(77n, 1n, (...answer) => answers.push(answer));
   transport.leaseTimeToLive(77n, 1n, true, (...answer) => answers.push(answer));
   transport.promoteMember(77n, 1n, (...answer) => answers.push(answer));
-  clock.turn(0);
+  clock.step(0);
   expect(answers).toEqual([
     [errors.noLeader, 0],
     [errors.noLeader, undefined],
@@ -225,5 +225,5 @@ it('without a leader to ask nobody renews, finds or promotes anything', () => {
 it('a stop leaves no timer', () => {
   const stream = streamOf(other);
   transport.stop();
-  expect([stream.aborted, clock.turn()]).toEqual([true, false]);
+  expect([stream.aborted, clock.step()]).toEqual([true, false]);
 });

@@ -12,8 +12,8 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport, otherReceiver, removedSender } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
-import { until } from '../../../unit/server/services/lone-member.ts';
 import { nobody } from '../../../support/nobody.ts';
+import { until } from '../../../support/wait.mjs';
 
 const [self, other, gone] = [1n, 2n, 3n];
 let server: Server;

@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { upload, type UploadBody } from '../../../../src/server/peer/upload.ts';
-import { until } from '../../../support/member.ts';
-import { ManualClock } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/wait.mjs';
 
 it('a body that waits for the peer goes on when the upload ends, and can close its file', async () => {
   const server = createServer((request) => void request.on('error', () => undefined));
@@ -24,7 +24,7 @@ it('a body that waits for the peer goes on when the upload ends, and can close i
   };
   const own = { memberId: 1n, clusterId: 9n, serverVersion: '3.7.4', peerUrls: () => [] };
   const outcomes: (string | undefined)[] = [];
-  const sending = upload({ own, client, clock: new ManualClock(), path: '/', body, close: () => undefined }, (error) =>
+  const sending = upload({ own, client, clock: new FakeClock(), path: '/', body, close: () => undefined }, (error) =>
     outcomes.push(error?.message),
   );
   await until('the wait', () => isWaiting);

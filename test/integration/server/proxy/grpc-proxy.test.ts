@@ -7,11 +7,12 @@ import { Code } from '../../../../src/api/status.ts';
 import type { Watcher } from '../../../../src/client/watch.ts';
 import { WatchCanceledError } from '../../../../src/client/errors.ts';
 import type { EmbeddedMember } from '../../../../src/server/embed.ts';
-import { freePorts, until } from '../../../support/member.ts';
+import { freePorts } from '../../../support/member.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { keptLog } from '../../../unit/server/bootstrap/harness.ts';
+import { until } from '../../../support/wait.mjs';
 import { proxyBefore, startMember, type ProxyUnderTest } from './support.ts';
 
 let member: EmbeddedMember;

@@ -6,8 +6,9 @@ import { silentLog, type Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { TcpGateway, type GatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';
 import { CountedClock } from '../../../support/counted.ts';
-import { freePorts, until } from '../../../support/member.ts';
+import { freePorts } from '../../../support/member.ts';
 import { connectedTo, hasTcpTable, probedConnections } from '../../../support/tcp-table.ts';
+import { until } from '../../../support/wait.mjs';
 
 const ends: (() => unknown)[] = [];
 afterEach(async () => {

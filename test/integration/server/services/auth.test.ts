@@ -10,7 +10,8 @@ import { registerAuth } from '../../../../src/server/services/auth.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { LoneMember, noAuth, refusal, until, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { LoneMember, noAuth, refusal, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { until } from '../../../support/wait.mjs';
 
 type Done = (error: Status | undefined, request: RaftRequest | undefined) => void;
 

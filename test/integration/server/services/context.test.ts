@@ -6,7 +6,8 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { acceptOrFail, Proposal, ServiceContext, type EncodedCall } from '../../../../src/server/services/context.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
-import { LoneMember, noAuth, refusal, Services, until, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const contextOf = (of: object): ServiceContext =>
   new ServiceContext(new HandlerTable(), Object.assign(Object.create(new LoneMember()) as LoneMember, of), {

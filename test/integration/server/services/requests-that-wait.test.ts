@@ -4,7 +4,8 @@ import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { LoneMember, refusal, Services, until } from '../../../unit/server/services/lone-member.ts';
+import { LoneMember, refusal, Services } from '../../../unit/server/services/lone-member.ts';
+import { until } from '../../../support/wait.mjs';
 
 it('keepalives that wait for the leader are all answered, however many', async () => {
   const services = new Services();

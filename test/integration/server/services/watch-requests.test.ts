@@ -8,8 +8,9 @@ import { latin1, utf8 } from '../../../../src/base/bytes.ts';
 import { registerServices } from '../../../../src/server/services/services.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { TestClock } from '../../../conformance/wire/raw.ts';
-import { LoneMember, noAuth, Opened, Services, until, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { LoneMember, noAuth, Opened, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/wait.mjs';
 
 type Stream = Opened<WatchRequest, WatchResponse>;
 let services: Services;
@@ -153,12 +154,8 @@ it('how long messages take is told by their kind', async () => {
     progress: kind('progress'),
     delivered: (events: number, ms: number) => told.push(`${events} events${sound(ms / 1000)}`),
   };
-  class Passing extends TestClock {
-    override mono(): number {
-      return ++this.now;
-    }
-  }
-  const clock = new Passing();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
+  clock.msPerRead = 1;
   const member = new LoneMember({ clock, config: { watchProgressNotifyMs: 10_000 } });
   const table = new HandlerTable();
   registerServices(table, member, { snapshots: new ZeroSnapshot(0), watchTimes: watchTimes as never });
@@ -305,7 +302,7 @@ describe('progress', () => {
   });
 
   it('is told to who wants it, when it saw nothing for an interval', async () => {
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     services = new Services({ clock, config: { watchProgressNotifyMs: 10_000 } });
     w = services.stream(Watch.watch);
     const timers = clock.timers.size;

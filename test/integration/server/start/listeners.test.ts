@@ -8,8 +8,8 @@ import type { ServerOptions } from '../../../../src/server/server.ts';
 import { openPeerDoor, openPeerTls, openTls, reservePorts, wireLimits } from '../../../../src/server/start/listeners.ts';
 import type { Undo } from '../../../../src/server/start/undo.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { TestClock } from '../../../conformance/wire/raw.ts';
 import { configOf as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const undo: Undo = [];
 const others: Server[] = [];
@@ -96,7 +96,12 @@ describe('the ports for peers', () => {
   /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
   async function answered(descriptors: number, count: number, before?: (client: number) => Promise<void>): Promise<number[]> {
     const config = configOf({ listenPeerUrls: ['http://127.0.0.1:0', 'http://127.0.0.1:00'], listenClientUrls: ['http://127.0.0.1:0'] });
-    const options = { config, clock: new TestClock(), log: silentLog, figures: { maxFds: () => descriptors } };
+    const options = {
+      config,
+      clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
+      log: silentLog,
+      figures: { maxFds: () => descriptors },
+    };
     const serve = await openPeerDoor(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
     const counts = [];
     const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessFigures);

@@ -115,10 +115,10 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
         ledger.ackedState = hardState;
       });
     }
-    if (random.u32() % 3 !== 0) m.clock.drain();
+    if (random.u32() % 3 !== 0) m.clock.settle();
     if (m.disk.epoch !== epochOf.get(m)) return;
   }
-  m.clock.drain();
+  m.clock.settle();
 }
 
 const epochOf = new WeakMap<Machine, number>();

@@ -16,6 +16,7 @@ import { readWal } from '../../../../src/server/wal/replay.ts';
 import { WAL, type WalOptions } from '../../../../src/server/wal/wal.ts';
 import { EntryCodec, HardStateCodec } from '../../../../src/api/gen/raftpb.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
+import { sleep } from '../../../support/wait.mjs';
 
 const recorded = join(import.meta.dirname, '../../../data/wal/etcd-3.7.1');
 const etcd = join(import.meta.dirname, '../../../../.cache/reference/bin/etcd');
@@ -191,7 +192,7 @@ if (existsSync(etcd)) {
           () => false,
         );
         if (healthy) return member;
-        await new Promise((resolve) => setTimeout(resolve, 50));
+        await sleep(50);
       }
     }
 

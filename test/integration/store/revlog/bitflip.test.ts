@@ -4,8 +4,9 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { CorruptError } from '../../../../src/store/backend.ts';
-import { ManualClock, Model, compare, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
+import { Model, compare, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
 import type { Op } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
 type Image = Map<string, Uint8Array>;
@@ -22,7 +23,7 @@ function imageOf(disk: MemoryDisk): Image {
   return image;
 }
 
-function diskOf(image: Image, clock: ManualClock): MemoryDisk {
+function diskOf(image: Image, clock: FakeClock): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
   for (const [name, bytes] of image) {
@@ -36,7 +37,7 @@ function diskOf(image: Image, clock: ManualClock): MemoryDisk {
 /** A small directory; `how` says what it went through. */
 async function make(seed: number, changes: number, how: 'closed' | 'rewritten' | 'killed'): Promise<{ image: Image; ops: Op[] }> {
   const random = new SeededRandom(seed);
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   const model = new Model();
   const ops: Op[] = [];
@@ -71,7 +72,7 @@ interface Tally {
 }
 
 function flipAll(image: Image, ops: readonly Op[], only: (name: string) => boolean, mayBeEarlier: boolean, step = 1): Tally {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const tally: Tally = { refused: 0, rebuilt: 0, same: 0, earlier: 0 };
   const models = new Map<number, Model>();
   for (const [name, bytes] of image) {
@@ -146,7 +147,7 @@ describe('lost files', () => {
           if ((lose === 'pages' || lose === 'both') && name.endsWith('.pages')) left.delete(name);
           if (lose === 'empty' && name.endsWith('.pages')) left.set(name, new Uint8Array(0));
         }
-        const clock = new ManualClock();
+        const clock = new FakeClock();
         const disk = diskOf(left, clock);
         const backend = open(disk, clock, { verify: lose !== 'empty' });
         compare(backend, modelAt(ops, backend.consistentIndex), new SeededRandom(1));
@@ -166,7 +167,7 @@ describe('lost files', () => {
         if (!name.endsWith('.seg')) continue;
         const left: Image = new Map(image);
         left.delete(name);
-        const clock = new ManualClock();
+        const clock = new FakeClock();
         try {
           const backend = open(diskOf(left, clock), clock);
           compare(backend, modelAt(ops, ops.length), new SeededRandom(1));

@@ -3,8 +3,9 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { Op } from '../../../unit/store/revlog/harness.ts';
-import { ManualClock, Model, compare, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
+import { Model, compare, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Outcome {
   readonly operations: number;
@@ -37,7 +38,7 @@ async function runTo(
   again: number | undefined,
   more: { readonly indexRunBytes?: number },
 ): Promise<Outcome> {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new SimDisk({ clock, random: new SeededRandom(seed * 100_003 + crashAt) });
   disk.mkdir('/data/snap', 0o700);
   disk.settle();
@@ -74,7 +75,7 @@ async function runTo(
       () => (over = true),
     );
     for (let i = 0; !over && !crashed && i < 100_000; i++) {
-      clock.turn();
+      clock.step();
       for (let k = 0; k < 8; k++) await Promise.resolve();
     }
   };

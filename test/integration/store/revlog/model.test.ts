@@ -4,8 +4,9 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
-import { ManualClock, Model, compare, compareView, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
+import { Model, compare, compareView, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
 import type { Op } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
 
@@ -34,7 +35,7 @@ async function run(
   options: { keys: number; valueBytes: number; longKeys?: boolean; cacheBytes?: number; indexRunBytes?: number },
 ): Promise<void> {
   const random = new SeededRandom(seed);
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const { cacheBytes = 512 * 1024, indexRunBytes } = options;

@@ -5,7 +5,8 @@ import { encodeHeader, segmentName } from '../../../../src/store/revlog/format.t
 import { LogFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
-import { kvBytes, ManualClock, open, settle } from '../../../unit/store/revlog/harness.ts';
+import { kvBytes, open, settle } from '../../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
 const key = (i: number): Buffer => Buffer.from(`key${String(i).padStart(4, '0')}`);
@@ -13,7 +14,7 @@ const row = (i: number): Uint8Array => kvBytes(key(i), i, Buffer.alloc(30 + (i %
 const rows = 600;
 
 /** What a rewrite left of all segments before `first`, none of whose rows live, and that segment. */
-function storeThatBeginsAt(first: number, clock: ManualClock): MemoryDisk {
+function storeThatBeginsAt(first: number, clock: FakeClock): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
   const none = { segment: 0, offset: 0 };
@@ -50,7 +51,7 @@ function check(backend: LogBackend): void {
 }
 
 it.each([2, 2 ** 21 - 3, 2 ** 21 + 5, 2 ** 31 - 2, 2 ** 32 - 40])('from segment %d on', async (first) => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = storeThatBeginsAt(first, clock);
   // Segments of 4 KiB: the rows lie in several of them.
   const sizes = { segmentBytes: 4096 };
@@ -58,7 +59,7 @@ it.each([2, 2 ** 21 - 3, 2 ** 21 + 5, 2 ** 31 - 2, 2 ** 32 - 40])('from segment 
   for (let i = 2; i < rows; i++) {
     backend.append({ main: i, sub: 0, tombstone: false, key: key(i), kv: row(i), lease: 0n });
     backend.setConsistentIndex(i, 1);
-    while (clock.turn(0));
+    while (clock.step(0));
   }
   check(backend);
   await settle(clock, backend.close());

@@ -1,4 +1,5 @@
 // Random key-value, transaction, lease, watch, compaction and maintenance calls, one after the other, to both servers.
+import { sleep } from '../../../support/wait.mjs';
 import { keyCall, keyCalls } from './calls.mjs';
 import { Generator } from './generate.mjs';
 
@@ -209,7 +210,7 @@ class Watches {
 
   /** Waits until both sides have seen the same, at least `ms`. */
   async settle(ms) {
-    if (ms > 0) await new Promise((r) => setTimeout(r, ms));
+    if (ms > 0) await sleep(ms);
     for (const s of this.#streams) await this.#compare(s);
   }
 
@@ -223,7 +224,7 @@ class Watches {
         this.#pair.report('Watch/Watch', { stream: this.#streams.indexOf(stream) }, d);
         return;
       }
-      await new Promise((r) => setTimeout(r, 20));
+      await sleep(20);
     }
   }
 

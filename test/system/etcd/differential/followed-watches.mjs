@@ -1,4 +1,5 @@
 // Watches on both sides that go on when their member ends: what they have told in the end is compared.
+import { sleep } from '../../../support/wait.mjs';
 
 /** Watches at a time; the oldest makes room. */
 const watchesMax = 6;
@@ -130,7 +131,7 @@ export class FollowedWatches {
         return this.#pair.report('Watch/Watch', { progress: revision, of: request }, { path: '.header.revision', reference, ours });
       }
       for (const s of sides.filter(isBehind)) s.ask();
-      await new Promise((r) => setTimeout(r, askAgainMs));
+      await sleep(askAgainMs);
     }
   }
 
@@ -154,7 +155,7 @@ export class FollowedWatches {
       const d = this.#pair.differ(...sides.map((s) => s.told));
       if (d === undefined && sides[0].notes.length > 0) return;
       if (Date.now() > end) return this.#pair.report('Watch/Watch', request, d ?? { path: '', reference: 'no answer', ours: 'no answer' });
-      await new Promise((r) => setTimeout(r, 20));
+      await sleep(20);
     }
   }
 

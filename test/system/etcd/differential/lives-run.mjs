@@ -1,4 +1,5 @@
 // Random calls about keys and leases, and watches, while the members on our side are killed, stopped, lose their index and catch up by snapshots.
+import { sleep } from '../../../support/wait.mjs';
 import { keyCall, keyCalls } from './calls.mjs';
 import { FollowedWatches } from './followed-watches.mjs';
 import { Generator } from './generate.mjs';
@@ -76,6 +77,6 @@ async function sameHashes(pair, revision) {
     const other = got.find((hash) => hash !== wanted);
     if (other === undefined) return;
     if (Date.now() > end) return pair.report(name, { revision }, { path: '.hash', reference: wanted, ours: other });
-    await new Promise((r) => setTimeout(r, 50));
+    await sleep(50);
   }
 }

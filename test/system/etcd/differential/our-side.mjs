@@ -59,7 +59,7 @@ export class OurSide {
 
   /** All that run have a leader and answer. */
   async settled() {
-    await Promise.all(this.#running.map((m) => m.healthy()));
+    await Promise.all(this.#running.map((m) => m.ready()));
   }
 
   /** The answers of one member, any of those that run. */
@@ -117,7 +117,7 @@ export class OurSide {
       what.push(`${signal} for ${member.name}`);
       this.#targets.get(member)?.close();
       this.#targets.delete(member);
-      await member.end(signal);
+      await member.stop(signal);
       away.push(member);
     }
     if (alone || this.#rng.chance(0.7))
@@ -143,8 +143,8 @@ export class OurSide {
     for (const t of this.#targets.values()) t.close();
   }
 
-  async stop() {
+  async remove() {
     this.close();
-    await Promise.all(this.#members.map((m) => m.stop()));
+    await Promise.all(this.#members.map((m) => m.remove()));
   }
 }

@@ -3,7 +3,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { op, rpc } from '../../../../src/client/index.ts';
 import { writtenAt } from '../../../../src/client/written.ts';
 import { type Kind, ProcessCluster } from '../../../support/cluster.ts';
-import { type MemberProcess, reference, until } from '../../../support/member.ts';
+import { type MemberProcess, reference } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const etcd = reference('etcd');
 /** Each member in turn leads, falls behind by a little and by a lot. */

@@ -4,7 +4,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
-import { type MemberProcess, until } from '../../../support/member.ts';
+import { type MemberProcess } from '../../../support/member.ts';
+import { sleep, until } from '../../../support/wait.mjs';
 import { quantile } from './experiment.ts';
 
 const putsPerSecond = 200;
@@ -52,8 +53,6 @@ class PutLoad {
     for (const c of this.#clients) c.close();
   }
 }
-
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('catching up', () => {
   let cluster: ProcessCluster | undefined;

@@ -4,7 +4,8 @@
  */
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { ProcessCluster, type Kind } from '../../../support/cluster.ts';
-import { type MemberProcess, until } from '../../../support/member.ts';
+import { type MemberProcess } from '../../../support/member.ts';
+import { sleep, until } from '../../../support/wait.mjs';
 import { check, type Revision } from './checker.ts';
 import { LeadershipProbe } from './leadership.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
@@ -124,7 +125,7 @@ export async function experiment(options: ExperimentOptions): Promise<Experiment
 /** Far enough behind that no watch is cut off. */
 async function compactNowAndThen(cluster: ProcessCluster, watches: readonly WatchLog[], goOn: () => boolean): Promise<void> {
   for (let n = 0; goOn(); n++) {
-    await new Promise((resolve) => setTimeout(resolve, 3000));
+    await sleep(3000);
     const rev = Math.min(...watches.map((w) => w.last)) - 200;
     const member = cluster.running[n % Math.max(1, cluster.running.length)];
     if (rev > 1 && member !== undefined && goOn())
@@ -152,8 +153,6 @@ function pick(random: SeededRandom): Fault {
   }
   return 'kill random';
 }
-
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 class Run {
   readonly faults = new Map<Fault, number>();

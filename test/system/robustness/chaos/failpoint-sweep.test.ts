@@ -7,7 +7,8 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
 import { failpointNames } from '../../../../src/host/failpoints.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
-import { freePorts, type MemberProcess, until } from '../../../support/member.ts';
+import { freePorts, type MemberProcess } from '../../../support/member.ts';
+import { sleep, until } from '../../../support/wait.mjs';
 import { check } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
 
@@ -156,7 +157,7 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
           victim.spawn(on);
           const served = await Promise.race([victim.exit?.then(() => false), victim.ready().then(() => true)]).catch(() => false);
           if (served !== true) return;
-          await new Promise((resolve) => setTimeout(resolve, 5000));
+          await sleep(5000);
         }
         return;
       }

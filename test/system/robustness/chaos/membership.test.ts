@@ -3,7 +3,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { rpc, type Client } from '../../../../src/client/index.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
-import { type MemberProcess, until } from '../../../support/member.ts';
+import { type MemberProcess } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 import { check } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
 

@@ -1,6 +1,7 @@
 /** Mixed requests of many clients, each with what was asked, when, and what came back. */
 import type { Random } from '../../../../src/base/random.ts';
 import { Code, compare, connect, EtcdError, op, rpc, type Client, type KeyValue } from '../../../../src/client/index.ts';
+import { sleep } from '../../../support/wait.mjs';
 import type { Change, Operation, Pair, Revision } from './checker.ts';
 
 export const keyCount = 24;
@@ -78,7 +79,7 @@ export class Traffic {
       const began = performance.now();
       await this.#one(client, random.float());
       const left = pauseMs * (0.5 + random.float()) - (performance.now() - began);
-      if (left > 0) await new Promise((resolve) => setTimeout(resolve, left));
+      if (left > 0) await sleep(left);
     }
   }
 

@@ -1,11 +1,12 @@
 /** A member that is a real etcd, in a process of its own. What the drill wants to know of it is asked for again and again. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import type { ChildProcess } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { get as getPlain } from 'node:http';
 import { get as getSecure } from 'node:https';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Client } from '../../../../src/client/client.ts';
-import { reference } from '../../../support/member.ts';
+import { reference, spawnServer } from '../../../support/member.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 /** What the drill knows of a running member, whichever program it is. */
 export interface Running {
@@ -39,8 +40,6 @@ const answerMs = 2000;
 const startMs = 60_000;
 const stopMs = 20_000;
 
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
 export class EtcdMember implements Running {
   readonly #options: EtcdOptions;
   readonly #child: ChildProcess;
@@ -57,7 +56,7 @@ export class EtcdMember implements Running {
   static async start(options: EtcdOptions): Promise<EtcdMember> {
     const etcd = new EtcdMember(options);
     options.onSpawn(() => etcd.stop());
-    for (const end = performance.now() + startMs; etcd.#leader === 0n || etcd.#metrics === ''; await pause(pauseMs)) {
+    for (const end = performance.now() + startMs; etcd.#leader === 0n || etcd.#metrics === ''; await sleep(pauseMs)) {
       if (etcd.#state === 'ended') throw new Error(etcd.#lastWords());
       if (performance.now() > end) {
         await etcd.stop();
@@ -71,9 +70,8 @@ export class EtcdMember implements Running {
 
   private constructor(options: EtcdOptions) {
     this.#options = options;
-    const log = openSync(options.logFile, 'a');
-    this.#child = spawn(etcdProgram ?? '', [...options.flags, '--unsafe-no-fsync', '--log-level=warn'], { stdio: ['ignore', log, log] });
-    closeSync(log);
+    const words = [etcdProgram ?? '', ...options.flags, '--unsafe-no-fsync', '--log-level=warn'];
+    this.#child = spawnServer(words, { logFile: options.logFile }).child;
     const kill = (): void => void this.#child.kill('SIGKILL');
     process.once('exit', kill);
     this.#exit = new Promise((resolve) =>
@@ -124,7 +122,7 @@ export class EtcdMember implements Running {
   }
 
   async #watch(): Promise<void> {
-    for (; this.#state === 'runs'; await pause(pauseMs)) await this.look();
+    for (; this.#state === 'runs'; await sleep(pauseMs)) await this.look();
   }
 
   #readMetrics(): Promise<string> {

@@ -1,5 +1,6 @@
 /** A small load of writes while an operator works. What was acknowledged has to be there in the end. */
 import type { Client } from '../../../../src/client/client.ts';
+import { sleep } from '../../../support/wait.mjs';
 import type { Seat, Stage } from './stage.ts';
 
 const pauseMs = 100;
@@ -23,7 +24,7 @@ export class Load {
       const key = `w/${i}`;
       const { leader } = this.#stage;
       if (leader !== undefined) await this.#put(key, leader);
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await sleep(pauseMs);
     }
   }
 
@@ -36,15 +37,14 @@ export class Load {
       .then(() => this.acknowledged.add(key))
       // It may be written or not.
       .then(done, done);
-    while (!isDone && !this.#over && this.#stage.leader === leader) await new Promise((resolve) => setTimeout(resolve, waitMs));
+    while (!isDone && !this.#over && this.#stage.leader === leader) await sleep(waitMs);
   }
 
   /** Waits for `n` more writes, as long as the cluster takes any. */
   async further(n: number): Promise<void> {
     const wanted = this.acknowledged.size + n;
     const end = performance.now() + furtherMs;
-    while (this.acknowledged.size < wanted && this.#stage.health.spare >= 0 && performance.now() < end)
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    while (this.acknowledged.size < wanted && this.#stage.health.spare >= 0 && performance.now() < end) await sleep(pauseMs);
   }
 
   #clientOf(seat: Seat): Client {

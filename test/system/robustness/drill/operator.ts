@@ -1,6 +1,7 @@
 /** What operators type, with the mistakes that people make, and what must be true of each command's answer. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { sleep } from '../../../support/wait.mjs';
 import { doctor } from './doctor.ts';
 import { replaceMember } from './replace.ts';
 import type { Seat } from './stage.ts';
@@ -116,7 +117,7 @@ const joinForAMoment: Deed = async (scene) => {
     scene.note(`  it does not start: ${(error as Error).message}`);
     return {};
   }
-  await new Promise((resolve) => setTimeout(resolve, ms));
+  await sleep(ms);
   await stage.stop(seat);
   return { mayCost: stage.health.spare >= 0 };
 };

@@ -1,5 +1,6 @@
 /** An operator puts a new machine, or a new disk, in the place of a member: with mistakes, told of one member only, interrupted. */
 import { startLine } from '../../../support/command-line.ts';
+import { sleep } from '../../../support/wait.mjs';
 import type { Seat } from './stage.ts';
 import { type Deed, environment, type LineOptions, names, type Outcome, pick, type Scene, type Typed, typeAndInterrupt } from './typing.ts';
 
@@ -33,7 +34,7 @@ async function followed({ stage, note }: Scene, line: Typed, { next }: Plan): Pr
         note(`  it does not start: ${next.fatal.message}`);
       }
     }
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
   }
   return fewest;
 }

@@ -18,6 +18,7 @@ import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { tlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
 import { freePorts } from '../../../support/member.ts';
 import { PeerNet } from '../../../support/peer-net.ts';
+import { sleep } from '../../../support/wait.mjs';
 import { Balancer } from './balancer.ts';
 import { type Certificates, makeCertificates, tlsFlags } from './certificates.ts';
 import { asMember } from './dials.ts';
@@ -367,7 +368,7 @@ export class Stage {
       const able = this.up.filter((s) => !s.cut && !members.some((m) => m.id === s.id && m.isLearner));
       const isDone = spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
       if (isDone || (spare === undefined && able.length <= health.voters / 2)) return;
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await sleep(50);
     }
   }
 
@@ -381,8 +382,7 @@ export class Stage {
         const text = server?.metrics.registry.text() ?? '';
         return away.every((s) => !new RegExp(`^etcd_network_active_peers{.*Remote="${s.id.toString(16)}"} 1`, 'm').test(text));
       });
-    for (const end = performance.now() + settleMs; !isKnown() && performance.now() < end;)
-      await new Promise((resolve) => setTimeout(resolve, 200));
+    for (const end = performance.now() + settleMs; !isKnown() && performance.now() < end;) await sleep(200);
   }
 
   async close(): Promise<void> {

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { beforeEach, expect, it } from 'vitest';
 import type { Answer, Change, FeedLine, FolderPage, JsonRange, Me } from '../../../../src/console/protocol.ts';
 import { TreeModel, type TreeSource } from '../../../../src/console/page/tree-model.ts';
+import { nextTurn } from '../../../support/wait.mjs';
 
 /** A store that keeps its past, so that an answer may be as old as it likes. */
 class Past {
@@ -72,7 +73,6 @@ beforeEach(() => {
   time = 0;
 });
 
-const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const line = (changes: readonly Change[], more: Partial<FeedLine> = {}): FeedLine => ({
   revision: past.revision,
   changes,
@@ -84,9 +84,9 @@ async function answerAll(model: TreeModel): Promise<void> {
   for (let quiet = 0; quiet < 3; quiet++) {
     if (answers.length > 0) quiet = 0;
     for (const answer of answers.splice(0)) answer();
-    await settle();
+    await nextTurn();
     look(model);
-    await settle();
+    await nextTurn();
   }
 }
 /** What the view asks for when it draws all rows. */
@@ -140,7 +140,7 @@ it('shows what there is, whatever comes first', async () => {
         else if (one.what === 'tell') tell();
         else if (one.what === 'answer') answers.shift()?.();
         else look(model);
-        await settle();
+        await nextTurn();
       }
       tell();
       untold = [];

@@ -22,7 +22,7 @@ import { checkAlarm, checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnl
 import { encodeRangeAnswer, rangeAnswer, rangeQuery } from '../../../../src/server/txn/range.ts';
 import { thrownRevisionStatus } from '../../../../src/server/txn/revision-status.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 /** Quick and open to view; hashes look like bcrypt's only in having a prefix. */
 export const plainHasher: PasswordHasher = {
@@ -42,7 +42,7 @@ export type Answer = { readonly status: Status; readonly body: undefined } | { r
 const refusal = (status: Status): Answer => ({ status, body: undefined });
 
 export class MiniMember {
-  readonly clock = new TestClock();
+  readonly clock = new FakeClock({ startMs: 1000 });
   readonly backend: ModelBackend;
   readonly kv: Store;
   readonly lessor: Lessor;

@@ -18,7 +18,7 @@ import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { plainHasher } from '../apply/mini-member.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 let backend: ModelBackend;
 let store: BucketAuthStore;
@@ -27,7 +27,7 @@ let reasons: unknown[];
 const makeStore = (hasher: Partial<PasswordHasher> = {}): BucketAuthStore =>
   new BucketAuthStore({
     backend,
-    tokens: new SimpleTokens({ clock: new TestClock(), random: new SeededRandom(1), ttlMs: 1000 }),
+    tokens: new SimpleTokens({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(1), ttlMs: 1000 }),
     hasher: {
       ...plainHasher,
       hash: (password, cost, done) => {

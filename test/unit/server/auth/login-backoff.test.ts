@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { LoginBackoff, waitingMax } from '../../../../src/server/auth/login-backoff.ts';
 import { pauseMsMax } from '../../../../src/server/auth/login-failures.ts';
-import { TestClock } from '../../../conformance/wire/raw.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('ten wrong ones are free; then each pause is twice as long, up to a limit, and a quiet minute ends them', () => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
   /** Milliseconds until a wrong password is looked at. */
   const wrong = (from = '10.0.0.1:5', user = 'alice'): number => {
@@ -30,7 +30,7 @@ it('ten wrong ones are free; then each pause is twice as long, up to a limit, an
 });
 
 it('what has the fewest failures goes first, and equal passwords go together', () => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
   const went: string[] = [];
   const enter = (from: string, user: string, password: string): void =>
@@ -50,7 +50,7 @@ it('what has the fewest failures goes first, and equal passwords go together', (
 
 /** A line whose attempts tell when they went. */
 function makeLine() {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
   const went: string[] = [];
   const refusals: string[] = [];

@@ -4,7 +4,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
 import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
 import { parseTokenOptions, TokenOptionsError } from '../../../../src/server/auth/token-options.ts';
-import { TestClock } from '../../../conformance/wire/raw.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it.each([
   ['5m', 300_000],
@@ -37,7 +37,7 @@ it('options of simple tokens are looked at as well', () => {
 it('only the files that are named are read', () => {
   const read: string[] = [];
   const parts = {
-    clock: new TestClock(),
+    clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
     random: new SeededRandom(1),
     simpleTtlMs: 5000,
     readFile: (path: string) => {
@@ -55,7 +55,7 @@ it('only the files that are named are read', () => {
 });
 
 it('simple tokens end a while after their last use, to the millisecond, and are swept away unused', () => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
   tokens.enable();
   tokens.enable();
@@ -73,7 +73,7 @@ it('simple tokens end a while after their last use, to the millisecond, and are 
 });
 
 it('a token that was not swept yet is none any more', () => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
   const token = () => tokens.assign({ username: 'a', index: 1, prefix: 'a' }).token();
   const one = token();
@@ -85,7 +85,7 @@ it('a token that was not swept yet is none any more', () => {
 });
 
 it('only tokens of our own form name an index', () => {
-  const tokens = new SimpleTokens({ clock: new TestClock(), random: new SeededRandom(1), ttlMs: 1 });
+  const tokens = new SimpleTokens({ clock: new FakeClock({ startMs: 1000, defer: setImmediate }), random: new SeededRandom(1), ttlMs: 1 });
   const letters = 'abcdefghijklmnop';
   expect(
     [`${letters}.7`, `${letters}q.7`, `${letters}.`, `${letters}.7x`, `${letters}.1234567890123456`].map((t) => tokens.indexOf(t)),

@@ -7,11 +7,11 @@ import { JwtTokens } from '../../../../src/server/auth/jwt-tokens.ts';
 import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
 import { jwtMethods, parseTokenOptions, TokenOptionsError, type JwtMethod } from '../../../../src/server/auth/token-options.ts';
 import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 describe('simple tokens', () => {
-  const make = (): { clock: TestClock; tokens: SimpleTokens; pass: (ms: number) => void } => {
-    const clock = new TestClock();
+  const make = (): { clock: FakeClock; tokens: SimpleTokens; pass: (ms: number) => void } => {
+    const clock = new FakeClock({ startMs: 1000 });
     const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 300_000 });
     tokens.enable();
     const pass = (ms: number): void => {
@@ -35,7 +35,7 @@ describe('simple tokens', () => {
   });
 
   it('S-094: use all letters alike', () => {
-    const tokens = new SimpleTokens({ clock: new TestClock(), random: new SeededRandom(2), ttlMs: 1 });
+    const tokens = new SimpleTokens({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(2), ttlMs: 1 });
     const counts = new Map<string, number>();
     const rounds = 20_000;
     for (let i = 0; i < rounds; i++) for (const letter of tokens.prefix()) counts.set(letter, (counts.get(letter) ?? 0) + 1);
@@ -88,7 +88,7 @@ describe('--auth-token', () => {
 
   it('may be empty: nobody logs in then', () => {
     const none = makeTokens(parseTokenOptions(''), {
-      clock: new TestClock(),
+      clock: new FakeClock({ startMs: 1000 }),
       random: new SeededRandom(1),
       simpleTtlMs: 1,
       readFile: Buffer.from,

@@ -4,14 +4,14 @@ import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { isRemoved, moveDirectory } from '../../../../src/server/bootstrap/move-directory.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
-import { StepClock } from '../../store/step-clock.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { ImageDisk } from './sim-member.ts';
 
 const files = ['a', 'removable', 'z', 'below/b'];
 
 function filled(seed: number): ImageDisk {
-  const disk = new ImageDisk({ clock: new StepClock(), random: new SeededRandom(seed) });
+  const disk = new ImageDisk({ clock: new FakeClock(), random: new SeededRandom(seed) });
   disk.mkdir('data/from/below', 0o700);
   for (const name of files) {
     const file = disk.open(`data/from/${name}`, { write: true, create: true });

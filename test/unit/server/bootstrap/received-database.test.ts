@@ -10,7 +10,7 @@ import { buildStore } from '../../../../src/store/bbolt/build-store.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { SimCrash, type SimDisk } from '../../../simulation/sim-disk.ts';
-import { StepClock } from '../../store/step-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { ImageDisk } from './sim-member.ts';
 
 const snapDir = '/data/member/snap';
@@ -19,7 +19,7 @@ const path = `${snapDir}/0000000000000014.snap.db`;
 const confState = { voters: [1n, 2n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const metadata = { index: 20, term: 3, confState };
 
-function open(disk: SimDisk, clock: StepClock, dir: string): LogBackend {
+function open(disk: SimDisk, clock: FakeClock, dir: string): LogBackend {
   return openBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir, batchIntervalMs: 5 });
 }
 
@@ -46,7 +46,7 @@ function contentOf(backend: LogBackend): string {
 }
 
 async function databaseOf(change: (leader: LogBackend) => void = () => undefined): Promise<Buffer> {
-  const clock = new StepClock();
+  const clock = new FakeClock();
   const disk = new ImageDisk({ clock, random: new SeededRandom(5) });
   disk.mkdir(snapDir, 0o700);
   const leader = open(disk, clock, backendDir);
@@ -67,7 +67,7 @@ async function databaseOf(change: (leader: LogBackend) => void = () => undefined
 }
 
 interface Life {
-  readonly clock: StepClock;
+  readonly clock: FakeClock;
   readonly disk: SimDisk;
   readonly old: string;
 }
@@ -75,7 +75,7 @@ interface Life {
 type Kind = 'a file' | 'a file, over a store that came with an image' | 'a store';
 
 async function oldLife(database: Buffer, seed: number, kind: Kind = 'a file'): Promise<Life> {
-  const clock = new StepClock();
+  const clock = new FakeClock();
   const disk = new ImageDisk({ clock, random: new SeededRandom(seed) });
   disk.mkdir(snapDir, 0o700);
   const former = open(disk, clock, backendDir);
@@ -134,7 +134,7 @@ async function install({ clock, disk }: Life, watch: (former: LogBackend) => voi
 }
 
 /** What a life that has crashed still had planned. */
-async function lastWords(clock: StepClock): Promise<void> {
+async function lastWords(clock: FakeClock): Promise<void> {
   for (;;) {
     try {
       return await clock.run();

@@ -2,15 +2,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { initialClusterProblem } from '../../../../src/server/bootstrap/initial-cluster.ts';
 import { UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let addresses: Map<string, string>;
 let asked: string[];
 let urls: UrlComparison;
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   addresses = new Map([
     ['one', '10.0.0.1'],
     ['six', 'fd00::6'],
@@ -28,7 +28,7 @@ async function wait<T>(promise: Promise<T>): Promise<T> {
   const over = promise.finally(() => (done = true));
   while (!done) {
     await new Promise((resolve) => setImmediate(resolve));
-    clock.turn();
+    clock.step();
   }
   return over;
 }

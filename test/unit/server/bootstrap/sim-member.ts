@@ -1,5 +1,4 @@
 /** A member alone on a simulated disk and clock, which lives until it is stopped or its machine goes down. */
-import type { Clock, Timer } from '../../../../src/base/clock.ts';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
@@ -7,7 +6,7 @@ import { Client } from '../../../../src/client/index.ts';
 import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
 import { type RunningServer, startServer } from '../../../../src/server/server.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
-import { StepClock } from '../../store/step-clock.ts';
+import { FakeClock, whileAlive } from '../../../support/fake-clock.ts';
 import { configOf } from './harness.ts';
 
 /** A disk as overlayfs shows it: directories that came with the image cannot be renamed. */
@@ -32,39 +31,8 @@ export class ImageDisk extends SimDisk {
   }
 }
 
-/** Time of one life: when that is over, nothing that it had planned happens. */
-class LifeClock implements Clock {
-  readonly #clock: StepClock;
-  readonly #alive: () => boolean;
-
-  constructor(clock: StepClock, alive: () => boolean) {
-    this.#clock = clock;
-    this.#alive = alive;
-  }
-  mono(): number {
-    return this.#clock.mono();
-  }
-  wall(): number {
-    return this.#clock.wall();
-  }
-  after(ms: number, fn: () => void): Timer {
-    return this.#clock.after(ms, this.#living(fn));
-  }
-  every(ms: number, fn: () => void): Timer {
-    return this.#clock.every(ms, this.#living(fn));
-  }
-  defer(fn: () => void): void {
-    this.#clock.defer(this.#living(fn));
-  }
-  #living(fn: () => void): () => void {
-    return () => {
-      if (this.#alive()) fn();
-    };
-  }
-}
-
 export class SimMember {
-  readonly clock = new StepClock();
+  readonly clock = new FakeClock();
   readonly disk: ImageDisk;
   #server: RunningServer | undefined;
   #client: Client | undefined;
@@ -77,7 +45,7 @@ export class SimMember {
   async start(options: { readonly args?: readonly string[]; readonly log?: Log } = {}): Promise<boolean> {
     const { disk } = this;
     const { epoch } = disk;
-    const clock = new LifeClock(this.clock, () => disk.epoch === epoch);
+    const clock = whileAlive(this.clock, () => disk.epoch === epoch);
     const random = new SeededRandom(epoch + 1);
     this.#server = await this.#until(() =>
       startServer({

@@ -168,11 +168,3 @@ export class TestCluster {
     for (const name of [...this.servers.keys()]) await this.stopOne(name);
   }
 }
-
-export async function until(what: string, probe: () => boolean, ms = 10_000): Promise<void> {
-  const end = Date.now() + ms;
-  while (!probe()) {
-    if (Date.now() > end) throw new Error(`waited ${ms} ms for ${what}`);
-    await new Promise((r) => setTimeout(r, 5));
-  }
-}

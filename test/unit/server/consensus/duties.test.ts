@@ -7,7 +7,7 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8, utf8Text } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { Duties, type DutiesOptions } from '../../../../src/server/consensus/duties.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Proposed {
   readonly request: Init<InternalRaftRequest>;
@@ -21,7 +21,7 @@ const root: AuthInfo = { username: 'root', revision: 3 };
 
 /** All that a member has, as these duties see it. */
 class Bench {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly proposed: Proposed[] = [];
   readonly leadership = { isLeader: true };
   readonly raft = { term: 4 };
@@ -82,7 +82,7 @@ class Bench {
 
   runFor(ms: number): void {
     const end = this.clock.now + ms;
-    while (this.clock.turn(end - this.clock.now));
+    while (this.clock.step(end - this.clock.now));
     this.clock.now = end;
   }
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { FirstElection, type FirstElectionOptions } from '../../../../src/server/consensus/first-election.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Start {
   readonly members?: number;
@@ -14,7 +14,7 @@ interface Start {
 }
 
 class Bench {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   ticks = 0;
   campaigns = 0;
   wakes = 0;
@@ -51,7 +51,7 @@ class Bench {
 
   runFor(ms: number): this {
     const end = this.clock.now + ms;
-    while (this.clock.turn(end - this.clock.now));
+    while (this.clock.step(end - this.clock.now));
     this.clock.now = end;
     return this;
   }
@@ -62,7 +62,7 @@ describe('a member alone', () => {
     const { ticks, campaigns, wakes, clock } = new Bench({ members: 1, soleVoter: true }).start();
     expect([ticks, campaigns, wakes]).toEqual([9, 1, 1]);
     // It looks for nobody else.
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
   });
 
   it('that is not yet told so waits for the configuration, and for nobody when there is a leader', () => {

@@ -2,15 +2,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { StateType } from '../../../../src/raft/machine.ts';
 import { Leadership } from '../../../../src/server/consensus/leadership.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const electionMs = 1000;
-let clock: ManualClock;
+let clock: FakeClock;
 let leadership: Leadership;
 let told: unknown[];
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   leadership = new Leadership(clock, electionMs);
   leadership.start();
   told = [];
@@ -19,7 +19,7 @@ beforeEach(() => {
 const follow = (lead: bigint): boolean => leadership.update({ lead, state: StateType.Follower });
 const runFor = (ms: number): void => {
   const end = clock.now + ms;
-  while (clock.turn(end - clock.now));
+  while (clock.step(end - clock.now));
   clock.now = end;
 };
 
@@ -46,7 +46,7 @@ describe('a wait for a leader', () => {
     leadership.wait(500, (lead) => told.push(lead));
     leadership.stop();
     expect(told).toEqual([0n, 0n]);
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
   });
 });
 

@@ -7,12 +7,12 @@ import { StateType } from '../../../../src/raft/machine.ts';
 import type { LeaseInfo } from '../../../../src/server/consensus/facade.ts';
 import { Leadership } from '../../../../src/server/consensus/leadership.ts';
 import { LeaseRequests, type LeaseRequestsOptions } from '../../../../src/server/consensus/lease-requests.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const applied: ApplyResult = { error: undefined, rev: 1, body: [], whenCompacted: undefined };
 type Answer = (error: Status | undefined, value: unknown) => void;
 
-let clock: ManualClock;
+let clock: FakeClock;
 let leadership: Leadership;
 let lease: { id: bigint; ttl: number; remainingTtl: number; isCheckpointComing?: boolean } | undefined;
 let ended: boolean;
@@ -33,7 +33,7 @@ let requests: LeaseRequests;
 afterEach(() => setFailpoints(undefined));
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   leadership = new Leadership(clock, 1000);
   leadership.update({ lead: 1n, state: StateType.Leader });
   lease = { id: 7n, ttl: 60, remainingTtl: 0 };
@@ -77,7 +77,7 @@ const timeToLive = (id: bigint, withKeys: boolean): void =>
   requests.timeToLive(id, withKeys, (error: Status | undefined, info: LeaseInfo | undefined) => answers.push(error ?? info));
 const runFor = (ms: number): void => {
   const end = clock.now + ms;
-  while (clock.turn(end - clock.now));
+  while (clock.step(end - clock.now));
   clock.now = end;
 };
 
@@ -88,12 +88,12 @@ describe('a leader', () => {
     // Each look at the clock is a millisecond later.
     clock.mono = () => ++clock.now;
     for (let i = 0; i < 2; i++) timeToLive(7n, true);
-    clock.turn(0);
+    clock.step(0);
     expect(answers).toEqual([]);
-    while (answers.length === 0 && clock.turn(0));
+    while (answers.length === 0 && clock.step(0));
     expect(answers).toEqual([{ ttl: 33, grantedTtl: 60, keys }]);
     requests.stop();
-    while (clock.turn(0));
+    while (clock.step(0));
     expect(answers[1]).toBe(errors.stopped);
     clock.mono = mono;
   });
@@ -166,7 +166,7 @@ describe('a leader', () => {
     requests.appliedTo(12);
     expect(answers).toEqual([60]);
     // The time that it had is no longer counted.
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
     clock.now = 2000;
     requests.appliedTo(13);
     expect(answers).toEqual([60]);

@@ -5,10 +5,10 @@ import type { RaftMachine } from '../../../../src/raft/machine.ts';
 import type { Entry, Message } from '../../../../src/raft/types.ts';
 import type { DurableLog } from '../../../../src/server/consensus/durable.ts';
 import { LogSender } from '../../../../src/server/consensus/log-sender.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const all: Entry[] = Array.from({ length: 100 }, (_, i) => ({ Type: 0, Term: i < 50 ? 1 : 2, Index: i + 1, Data: new Uint8Array(3) }));
-let clock: ManualClock;
+let clock: FakeClock;
 /** What raft says. Entries from `firstIndex` on are in memory. */
 let raft: { term: number; firstIndex: number; state: string; match: number };
 /** The member's log, and how far it is committed. `answers`: false when nothing of it arrives. */
@@ -37,7 +37,7 @@ function take(m: Message): void {
 }
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   raft = { term: 3, firstIndex: 90, state: 'snapshot', match: 0 };
   member = { log: all.slice(0, 20), commit: 20, answers: true };
   [sent, onDisk, closed, messagesInTerm] = [[], 100, 0, Infinity];
@@ -77,7 +77,7 @@ async function run(after: number): Promise<boolean> {
   const sending = sender.send(2n, after).then((r) => (result = r));
   for (let quiet = 0; result === undefined && quiet < 50;) {
     for (let i = 0; i < 10; i++) await Promise.resolve();
-    quiet = clock.turn() ? 0 : quiet + 1;
+    quiet = clock.step() ? 0 : quiet + 1;
   }
   await sending;
   expect(closed).toBe(1);

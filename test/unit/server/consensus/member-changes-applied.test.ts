@@ -13,7 +13,7 @@ import { Cluster, type ClusterMember } from '../../../../src/server/membership/c
 import { memberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMemberContext, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const T = ConfChangeType;
 const timeoutMs = 7000;
@@ -27,7 +27,7 @@ const member = (id: bigint, more: Partial<ClusterMember> = {}): ClusterMember =>
   ...more,
 });
 
-let clock: ManualClock;
+let clock: FakeClock;
 let cluster: Cluster;
 let leadership: Leadership;
 let raft: { state: StateType; progress: Map<bigint, { match: number }> };
@@ -46,7 +46,7 @@ let changes: MemberChanges;
 
 /** This member is number 1 and leads two voters and a learner. */
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   clock.now = 62_000;
   cluster = new Cluster(new ModelBackend(), 9n);
   for (const m of [member(1n), member(2n), member(3n, { isLearner: true })]) cluster.add(m);
@@ -103,7 +103,7 @@ beforeEach(() => {
 
 const runFor = (ms: number): void => {
   const end = clock.now + ms;
-  while (clock.turn(end - clock.now));
+  while (clock.step(end - clock.now));
   clock.now = end;
 };
 const done: MemberDone = (error, result) => answers.push(error ?? result);
@@ -337,7 +337,7 @@ describe('a transfer of leadership', () => {
     leadership.update({ lead: 2n, state: StateType.Follower });
     runFor(50);
     expect(answers).toEqual([undefined]);
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
   });
 
   it('fails with the request’s time', () => {
@@ -346,7 +346,7 @@ describe('a transfer of leadership', () => {
     expect(answers).toEqual([]);
     runFor(1);
     expect(answers).toEqual([errors.timeoutLeaderTransfer]);
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
   });
 
   it.each([

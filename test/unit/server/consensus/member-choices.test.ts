@@ -9,10 +9,10 @@ import { type ConfChange, type ConfState, type Entry, MessageType, type Snapshot
 import { Member, type MemberOptions } from '../../../../src/server/consensus/member.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
 import { entries, message } from '../../raft/support.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const electionMs = 1000;
-let clock: ManualClock;
+let clock: FakeClock;
 let raft: { commit: number; lastIndex: number; term: number; state: StateType; lead: bigint };
 let transferred: bigint[];
 let members: { id: bigint; isLearner: boolean; name: string; peerUrls: string[]; clientUrls: string[] }[];
@@ -109,7 +109,7 @@ function make(votersOnly = [1n, 2n, 3n]): void {
 }
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   raft = { commit: 0, lastIndex: 0, term: 4, state: StateType.Follower, lead: 0n };
   [transferred, lessor, removed, active] = [[], [], 0, new Map()];
   [calls, rounds, commits, installing] = [[], [], [], undefined];
@@ -118,7 +118,7 @@ beforeEach(() => {
 
 const runFor = (ms: number): void => {
   const end = clock.now + ms;
-  while (clock.turn(end - clock.now));
+  while (clock.step(end - clock.now));
   clock.now = end;
 };
 const follow = (lead: bigint): void => {
@@ -565,10 +565,10 @@ it('a member that has stopped has nothing left to do', () => {
   member.start(() => undefined);
   follow(1n);
   runFor(100);
-  expect(clock.turn()).toBe(true);
+  expect(clock.step()).toBe(true);
   member.stop();
-  while (clock.turn(0));
-  expect(clock.turn()).toBe(false);
+  while (clock.step(0));
+  expect(clock.step()).toBe(false);
 });
 
 it.each([

@@ -4,7 +4,8 @@ import { Election, KV, Lease, Maintenance } from '../../../../src/api/gen/method
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { callOptions, Gateway } from '../../../../src/server/http/gateway.ts';
 import { HandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
-import { TestClock } from '../../../conformance/wire/raw.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { nextTurn } from '../../../support/wait.mjs';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
 
 type RangeCall = UnaryCall<{ readonly key: Uint8Array }>;
@@ -39,7 +40,7 @@ beforeEach(() => {
     observer = call as unknown as StreamCall;
     call.onMessage = ({ name }) => observed.push(String(name));
   });
-  gateway = new Gateway({ table, clock: new TestClock(), requestBytesMax });
+  gateway = new Gateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax });
 });
 
 function begin(path: string, asked?: AskedFor): { request: FakeRequest; response: FakeResponse } {
@@ -53,8 +54,6 @@ async function post(path: string, body: string | Uint8Array, asked?: AskedFor): 
   await response.over;
   return response;
 }
-/** As long as promises lead to one another. */
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 it.each([
@@ -212,7 +211,7 @@ describe('a call that streams', () => {
   it('answers line by line, as requests come', async () => {
     const { request, response } = begin(path);
     request.onData?.(Buffer.from('{"ID":1}{"I'));
-    await settled();
+    await nextTurn();
     expect(response).toMatchObject({ status: 200, headers: answered, text: line(1) });
     request.onData?.(Buffer.from('D":2}'));
     request.onData?.(Buffer.from(' \n'));
@@ -229,7 +228,7 @@ describe('a call that streams', () => {
   it('takes one request where the method does', async () => {
     const { request, response } = begin('/v3/election/observe');
     request.body('{"name":"YQ=="}{"name":"Yg=="}', '{', '');
-    await settled();
+    await nextTurn();
     expect(observed).toEqual(['a']);
     observer?.end();
     await response.over;
@@ -248,11 +247,11 @@ describe('a call that streams', () => {
     const { request, response } = begin(path);
     response.room = false;
     request.onData?.(Buffer.from('{"ID":1}{"ID":2}'));
-    await settled();
+    await nextTurn();
     expect(response.text).toBe(line(1));
     response.room = true;
     response.onDrain?.();
-    await settled();
+    await nextTurn();
     expect(response.text).toBe(line(1) + line(2));
     request.onEnd?.();
     await response.over;
@@ -262,7 +261,7 @@ describe('a call that streams', () => {
     for (const first of ['', '{"ID":1}']) {
       const { request, response } = begin(path);
       request.onData?.(Buffer.from(first));
-      await settled();
+      await nextTurn();
       leases.at(-1)?.fail(errors.noLeader);
       await response.over;
       const text = `${first === '' ? '' : line(1)}{"error":{"code":14,"message":"etcdserver: no leader"}}\n`;
@@ -283,7 +282,7 @@ describe('a call that streams', () => {
       json,
       message,
     ]);
-    await settled();
+    await nextTurn();
     expect(leases[0]?.cancelled).toBe(true);
   });
 
@@ -330,7 +329,12 @@ it('a bug of a handler tells nothing of itself', async () => {
   table.addUnary(KV.put, () => {
     throw new RpcError(errors.noSpace);
   });
-  gateway = new Gateway({ table, clock: new TestClock(), requestBytesMax, onHandlerError: (error) => bugs.push(error) });
+  gateway = new Gateway({
+    table,
+    clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
+    requestBytesMax,
+    onHandlerError: (error) => bugs.push(error),
+  });
   expect(await post('/v3/kv/range', '{}')).toMatchObject({ status: 500, text: '{"code":13,"message":"internal error"}' });
   expect((await post('/v3/kv/put', '{}')).status).toBe(429);
   expect(bugs).toHaveLength(1);

@@ -6,7 +6,7 @@ import { errors } from '../../../../src/api/status.ts';
 import { Gateway } from '../../../../src/server/http/gateway.ts';
 import { upgradeGateway } from '../../../../src/server/http/gateway-websocket.ts';
 import { HandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
-import { TestClock } from '../../../conformance/wire/raw.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { FakeRequest } from './support.ts';
 
 type LeaseCall = StreamCall<{ readonly ID: bigint }, { ID: bigint }>;
@@ -30,7 +30,7 @@ const gatewayOf = (bytesMax: number): Gateway => {
     call.onMessage = ({ ID }) => call.send({ header: undefined, ID, TTL: 0 });
     call.onHalfClose = () => call.end();
   });
-  return new Gateway({ table, clock: new TestClock(), requestBytesMax: bytesMax });
+  return new Gateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax: bytesMax });
 };
 beforeEach(() => {
   [ranges, leases] = [[], []];

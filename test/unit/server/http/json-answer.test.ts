@@ -4,7 +4,7 @@ import { RangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb
 import type { HttpResponse } from '../../../../src/wire/http.ts';
 import { AnswersHeld, JsonAnswer } from '../../../../src/server/http/json-answer.ts';
 import { jsonPieces, messageToJson } from '../../../../src/server/http/proto-json.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const list = (rows: number): RangeResponse =>
   RangeResponse.decode(
@@ -31,7 +31,7 @@ class Client {
   }
 }
 
-function answer(client: Client, clock: ManualClock, reply: object): { readonly sending: JsonAnswer; readonly isOver: () => boolean } {
+function answer(client: Client, clock: FakeClock, reply: object): { readonly sending: JsonAnswer; readonly isOver: () => boolean } {
   let over = 0;
   const response = Object.assign(client, { end: (text: string) => client.close(text) }) as unknown as HttpResponse;
   const sending = new JsonAnswer(clock, response, {}, jsonPieces('etcdserverpb.RangeResponse', reply), () => over++);
@@ -52,7 +52,7 @@ it.each([0, 1, 3])('pieces of %d rows joined are the whole text, in a txn too', 
 it('a short answer is one text, which has its length', () => {
   const client = new Client();
   const reply = list(2);
-  const { sending, isOver } = answer(client, new ManualClock(), reply);
+  const { sending, isOver } = answer(client, new FakeClock(), reply);
   sending.send();
   expect([client.written, client.last, isOver()]).toEqual([[], messageToJson('etcdserverpb.RangeResponse', reply), true]);
 });
@@ -61,16 +61,16 @@ it('a long one waits for its client, who may leave', () => {
   const reply = list(500);
   for (const leaves of [false, true]) {
     const client = new Client();
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     client.room = false;
     const { sending, isOver } = answer(client, clock, reply);
     sending.send();
-    while (clock.turn());
+    while (clock.step());
     expect([client.written.length, isOver()]).toEqual([1, false]);
     if (leaves) sending.cancel();
     client.room = true;
     client.onDrain?.();
-    while (clock.turn());
+    while (clock.step());
     expect(isOver()).toBe(true);
     if (leaves) expect([client.written.length, client.last]).toEqual([1, undefined]);
     else expect(client.written.join('') + String(client.last)).toBe(messageToJson('etcdserverpb.RangeResponse', reply));

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { profiles } from '../../../../src/server/http/profiles.ts';
+import { sleep } from '../../../support/wait.mjs';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
 
 let level = 'info';
@@ -45,7 +46,7 @@ describe('/debug/pprof/', () => {
     const { request, response } = begin(`/debug/pprof/${kind}${kind === 'heap' ? '' : '?seconds=600'}`);
     const other = begin('/debug/pprof/heap?seconds=0.01').response;
     expect(other.seen).toEqual({ status: 503, text: 'another profile is being taken\n' });
-    expect(await Promise.race([response.over, new Promise((resolve) => setTimeout(resolve, 30, 'waits'))])).toBe('waits');
+    expect(await Promise.race([response.over, sleep(30).then(() => 'waits')])).toBe('waits');
     request.onAbort?.();
     await response.over;
     expect([response.status, response.headers]).toEqual([

@@ -3,21 +3,21 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
 import { type Lease, Lessor, type LessorOptions } from '../../../../src/server/lease/lessor.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let backend: ModelBackend;
 let store: Lessor;
 const open = (options: Partial<LessorOptions> = {}): Lessor => new Lessor({ clock, backend, minTtl: 2, ...options });
 const listed = (): readonly bigint[] => {
   let leases: readonly Lease[] = [];
   store.list((all) => (leases = all));
-  while (clock.turn());
+  while (clock.step());
   return leases.map((l) => l.id);
 };
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   backend = new ModelBackend();
   store = open();
 });

@@ -11,8 +11,8 @@ class Bench {
   /** What runs in turns to come. */
   readonly later: (() => void)[] = [];
   /** Time that passes at each look at the clock. */
-  lookMs = 0;
-  readonly clock = { mono: () => (this.now += this.lookMs), defer: (fn: () => void) => void this.later.push(fn) };
+  msPerRead = 0;
+  readonly clock = { mono: () => (this.now += this.msPerRead), defer: (fn: () => void) => void this.later.push(fn) };
   readonly backend: ModelBackend;
   readonly store: Lessor;
 
@@ -38,9 +38,9 @@ class Bench {
   turns(between: (turn: number) => void = () => undefined): number {
     let turns = 0;
     for (let next = this.later.shift(); next !== undefined; next = this.later.shift()) {
-      this.lookMs = 3;
+      this.msPerRead = 3;
       next();
-      this.lookMs = 0;
+      this.msPerRead = 0;
       between(turns++);
     }
     return turns;
@@ -193,9 +193,9 @@ describe('a list of very many leases', () => {
       wanted.push([ttl, BigInt(i)]);
     }
     let listed: readonly bigint[] = [];
-    b.lookMs = 3;
+    b.msPerRead = 3;
     b.store.list((leases) => (listed = leases.map((l) => l.id)));
-    b.lookMs = 0;
+    b.msPerRead = 0;
     expect(listed).toEqual([]);
     const turns = b.turns((turn) => {
       // Some that it has come to, some that it has not.
@@ -276,17 +276,17 @@ describe('a new leader with many leases', () => {
 
     const b = filled();
     // A turn is over after one step.
-    b.lookMs = 3;
+    b.msPerRead = 3;
     b.store.promote(1000);
-    b.lookMs = 0;
+    b.msPerRead = 0;
     // The leadership begins at the first look at the clock, two looks ago.
     const promoted = (b.now -= 6);
     expect(ends(b, [1n, 7n])).toEqual([62, 61]);
     let turns = 0;
     for (let next = b.later.shift(); next !== undefined; next = b.later.shift()) {
-      b.lookMs = 3;
+      b.msPerRead = 3;
       next();
-      b.lookMs = 0;
+      b.msPerRead = 0;
       b.now = promoted;
       turns++;
     }
@@ -296,9 +296,9 @@ describe('a new leader with many leases', () => {
 
   it('renews, revokes and grants meanwhile, and a lost leadership ends it', () => {
     const b = filled();
-    b.lookMs = 3;
+    b.msPerRead = 3;
     b.store.promote(1000);
-    b.lookMs = 0;
+    b.msPerRead = 0;
     expect(b.store.renew(5000n)).toBe(62);
     expect(b.store.revoke(5001n)).toBeUndefined();
     expect(b.store.grant(9000n, 100).error).toBeUndefined();
@@ -307,7 +307,7 @@ describe('a new leader with many leases', () => {
     b.pass(200);
     expect(new Set(b.store.due(10_000))).toEqual(new Set([...all.filter((id) => id !== 5001n), 9000n]));
 
-    b.lookMs = 3;
+    b.msPerRead = 3;
     b.store.promote(1000);
     b.store.demote();
     expect(b.store.isEnded(1n)).toBe(false);
@@ -396,7 +396,7 @@ describe('after a received snapshot', () => {
     b.store.grant(999_999n, 60);
     b.backend.eachValue = received.eachValue.bind(received);
     let done = false;
-    b.lookMs = 3;
+    b.msPerRead = 3;
     b.store.restore(() => (done = true));
     expect(done).toBe(false);
     expect(b.turns(() => expect([b.store.count, b.store.has(999_999n)]).toEqual(done ? [count, false] : [1, true]))).toBeGreaterThan(5);
@@ -407,7 +407,7 @@ describe('after a received snapshot', () => {
   it('nothing goes on once the store is closed', () => {
     const b = new Bench({ follower: true });
     for (let i = 1; i <= 5000; i++) b.store.grant(BigInt(i), 60);
-    b.lookMs = 3;
+    b.msPerRead = 3;
     b.store.restore(() => expect.unreachable());
     b.store.close();
     b.backend.eachValue = () => expect.unreachable();

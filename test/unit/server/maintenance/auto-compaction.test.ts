@@ -1,56 +1,23 @@
 // When compactions come by themselves, and to which revision.
 import { describe, expect, it } from 'vitest';
-import type { Clock, Timer } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { Completion } from '../../../../src/api/proposal.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import { startAutoCompaction } from '../../../../src/server/maintenance/auto-compaction.ts';
-
-class StepClock implements Clock {
-  now = 0;
-  #timers: { every: number; next: number; fn: () => void }[] = [];
-  mono(): number {
-    return this.now;
-  }
-  wall(): number {
-    return this.now;
-  }
-  after(): Timer {
-    throw new Error('unused');
-  }
-  defer(): void {
-    throw new Error('unused');
-  }
-  every(ms: number, fn: () => void): Timer {
-    const t = { every: ms, next: this.now + ms, fn };
-    this.#timers.push(t);
-    return { cancel: () => (this.#timers = this.#timers.filter((x) => x !== t)) };
-  }
-  advance(ms: number): void {
-    const end = this.now + ms;
-    for (;;) {
-      const due = this.#timers.filter((t) => t.next <= end).sort((a, b) => a.next - b.next)[0];
-      if (due === undefined) break;
-      this.now = due.next;
-      due.next += due.every;
-      due.fn();
-    }
-    this.now = end;
-  }
-}
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 function run(
   mode: '' | 'periodic' | 'revision',
   retention: number,
 ): {
-  clock: StepClock;
+  clock: FakeClock;
   member: { isLeader: boolean; kv: { currentRev: number } };
   compacted: number[];
   allowed(): number;
   stop(): void;
   fail: { on: boolean };
 } {
-  const clock = new StepClock();
+  const clock = new FakeClock();
   const compacted: number[] = [];
   const fail = { on: false };
   const member = {

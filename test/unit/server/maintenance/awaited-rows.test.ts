@@ -4,9 +4,9 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { AwaitedRows, type RepairedStore } from '../../../../src/server/maintenance/awaited-rows.ts';
 import { CorruptError, type Revision } from '../../../../src/store/backend.ts';
 import type { RepairResult } from '../../../../src/store/revlog/row-repair.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let lines: string[];
 let asked: { readonly revision: Revision; readonly each: (copy: Uint8Array | undefined) => void }[];
 /** How the store takes the next copies. */
@@ -25,7 +25,7 @@ const newStore = (): RepairedStore => ({
 });
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [lines, asked, results, store] = [[], [], [], newStore()];
   const note = (message: string): void => void lines.push(message);
   rows = new AwaitedRows({ clock, log: { ...silentLog, info: note, warn: note, error: note }, store: () => store });
@@ -36,25 +36,25 @@ it('asks once, however often the row is met, until a copy fits', () => {
   results = ['unfit', 'failed', 'repaired'];
   for (let i = 0; i < 3; i++) expect(rows.fetch(damage(5, 7))).toBe(true);
   expect(asked).toEqual([]);
-  clock.turn(0);
+  clock.step(0);
   expect(asked.map((a) => a.revision)).toEqual([{ main: 7, sub: 0 }]);
   for (const answer of [undefined, copy, copy, copy, copy]) asked[0]?.each(answer);
   expect(lines).toEqual(['a row is damaged; fetching it from another member', 'repaired a damaged row with the copy of another member']);
-  while (clock.turn());
+  while (clock.step());
   expect(asked).toHaveLength(1);
 });
 
 it('waits as long as nobody answers, and gives up when nobody has the row; a minute later it asks anew', () => {
   rows.fetch(damage(5));
-  for (let i = 0; i < 100; i++) clock.turn();
+  for (let i = 0; i < 100; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
   asked[0]?.each(undefined);
-  clock.turn();
+  clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([100, false]);
   // Too late: the member may be stopping for it.
   asked[1]?.each(copy);
   expect(lines.at(-1)).toContain('no other member has the damaged row');
-  clock.turn();
+  clock.step();
   expect(rows.fetch(damage(5))).toBe(true);
 });
 
@@ -64,7 +64,7 @@ it('has the store find out which rows a place has taken that names none', () => 
   expect(rows.fetch(place)).toBe(true);
   lost = [damage(6), damage(7)];
   expect(rows.fetch(place)).toBe(true);
-  clock.turn(0);
+  clock.step(0);
   expect(asked.map((a) => a.revision.main)).toEqual([6, 7]);
   lost = [];
   expect(rows.fetch(place)).toBeUndefined();
@@ -73,18 +73,18 @@ it('has the store find out which rows a place has taken that names none', () => 
 it('leaves a store alone that has replaced the damaged one', () => {
   rows.fetch(damage(5));
   store = newStore();
-  while (clock.turn());
+  while (clock.step());
   expect(asked).toEqual([]);
   expect(rows.fetch(damage(5))).toBe(true);
-  clock.turn(0);
+  clock.step(0);
   expect(asked).toHaveLength(1);
   rows.close();
-  while (clock.turn());
+  while (clock.step());
   expect(asked).toHaveLength(1);
 });
 
 it('fetches a hundred at a time', () => {
   for (let i = 0; i < 150; i++) expect(rows.fetch(damage(i))).toBe(true);
-  clock.turn(0);
+  clock.step(0);
   expect(asked).toHaveLength(100);
 });

@@ -6,12 +6,12 @@ import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import type { PeerHash } from '../../../../src/server/consensus/peer-transport.ts';
 import { CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const own: HashResult = { hash: 7, hashRevision: 100, compactRevision: 50, bare: false };
 const peer = (change: Partial<PeerHash> = {}): PeerHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
 
-let clock: ManualClock;
+let clock: FakeClock;
 let member: { isLeader: boolean };
 let config: Record<string, unknown>;
 /** What this member's hash is, each time it is asked. */
@@ -27,7 +27,7 @@ let alarms: bigint[];
 let monitor: CorruptionMonitor;
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [config, hashes, compactions, asked, alarms] = [{}, [own, own], [own], [], []];
   [readFails, meanwhile] = [undefined, () => undefined];
   peers = new Map([[2n, peer({ hash: 8 })]]);
@@ -102,19 +102,19 @@ describe('compactions', () => {
 it('each check comes in its own time, on the leader, if it is wanted, until the stop', async () => {
   const runFor = async (ms: number): Promise<number[]> => {
     const end = clock.now + ms;
-    while (clock.turn(end - clock.now)) await new Promise((resolve) => setImmediate(resolve));
+    while (clock.step(end - clock.now)) await new Promise((resolve) => setImmediate(resolve));
     clock.now = end;
     return asked.splice(0);
   };
   Object.assign(config, { corruptCheckTimeMs: 0, compactHashCheckEnabled: false, compactHashCheckTimeMs: 300 });
   monitor.start();
-  expect(clock.turn()).toBe(false);
+  expect(clock.step()).toBe(false);
   compactions = [{ ...own, hashRevision: 60 }];
   config.compactHashCheckEnabled = true;
   monitor.start();
   expect(await runFor(300)).toEqual([60]);
   monitor.stop();
-  expect(clock.turn()).toBe(false);
+  expect(clock.step()).toBe(false);
   Object.assign(config, { corruptCheckTimeMs: 1, compactHashCheckEnabled: false });
   monitor.start();
   expect(await runFor(1)).toEqual([100]);

@@ -7,9 +7,9 @@ import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { nullTransport } from '../../../../src/server/consensus/peer-transport.ts';
 import { DamagedRows, type DamagedRowsOptions } from '../../../../src/server/maintenance/damaged-rows.ts';
 import type { CorruptError } from '../../../../src/store/backend.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let hasPeers: boolean;
 /** What the bucket `meta` holds. */
 let meta: Map<string, Uint8Array>;
@@ -33,12 +33,12 @@ const member = {
   propose: (request: unknown, _auth: undefined, completion: Completion) => void proposed.push({ request, completion }),
 };
 const run = (): void => {
-  while (clock.turn(0));
+  while (clock.step(0));
 };
 const answer = (error?: Status): void => proposed.shift()?.completion.complete(error, undefined);
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [hasPeers, meta, lines, proposed, found, closed] = [false, new Map(), [], [], [], 0];
   const note = (message: string, fields: LogFields = {}): void => void lines.push({ message, fields });
   rows = new DamagedRows({
@@ -96,16 +96,16 @@ describe('a member alone', () => {
     rows.met(damaged(5));
     run();
     answer(errors.timeout);
-    clock.turn(999);
+    clock.step(999);
     expect(proposed).toEqual([]);
-    clock.turn(1000);
+    clock.step(1000);
     answer();
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
     rows.bind(member, nullTransport);
     let tries = 0;
     for (; proposed.length > 0; tries++) {
       answer(errors.timeout);
-      clock.turn();
+      clock.step();
     }
     expect(tries).toBe(60);
   });
@@ -145,7 +145,7 @@ describe('a member alone', () => {
     const { mono } = clock;
     // Each look at the clock is a millisecond later.
     clock.mono = () => ++clock.now;
-    for (let i = 0; i < 3; i++) clock.turn();
+    for (let i = 0; i < 3; i++) clock.step();
     clock.mono = mono;
     expect(found.length).toBeGreaterThan(0);
     expect(found.length).toBeLessThan(1950);

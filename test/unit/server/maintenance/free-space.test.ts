@@ -7,9 +7,9 @@ import { silentLog } from '../../../../src/base/log.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import type { AutoCompaction } from '../../../../src/server/maintenance/auto-compaction.ts';
 import { FreeSpace } from '../../../../src/server/maintenance/free-space.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let backend: { sizeBytes: number; sizeInUseBytes: number; defragment: () => Promise<void> };
 let member: { isLeader: boolean };
 let alarms: { memberId: bigint; alarm: number }[];
@@ -24,7 +24,7 @@ let compacting: boolean;
 
 beforeEach(() => {
   compacting = false;
-  clock = new ManualClock();
+  clock = new FakeClock();
   [alarms, allowed, proposed, failure, defragments, warnings] = [[], 0, [], undefined, [], []];
   backend = {
     sizeBytes: 799,
@@ -50,7 +50,7 @@ beforeEach(() => {
 });
 
 const look = async (times = 1): Promise<void> => {
-  for (let i = 0; i < times; i++) clock.turn();
+  for (let i = 0; i < times; i++) clock.step();
   await new Promise((resolve) => setImmediate(resolve));
 };
 
@@ -147,5 +147,5 @@ it('the alarm of this member is taken back when there is room, and no other', as
   await look();
   expect(proposed).toEqual([{ alarm: { memberID: 1n, action: 2, alarm: AlarmType.NOSPACE } }]);
   freeSpace.stop();
-  expect(clock.turn()).toBe(false);
+  expect(clock.step()).toBe(false);
 });

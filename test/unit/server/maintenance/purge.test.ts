@@ -2,10 +2,10 @@ import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { type PurgeOptions, startPurge } from '../../../../src/server/maintenance/purge.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('old segments and snapshots are looked for every half minute, each by its own limit', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const purged: string[] = [];
   const { stop } = startPurge({
     config: { maxWals: 3, maxSnapshots: 5 },
@@ -16,15 +16,15 @@ it('old segments and snapshots are looked for every half minute, each by its own
     walDir: 'wal',
     snapDir: 'snap',
   } as unknown as PurgeOptions);
-  clock.turn();
-  clock.turn();
+  clock.step();
+  clock.step();
   expect(purged).toEqual(['30000 snap 5', '30000 wal 3', '60000 snap 5', '60000 wal 3']);
   stop();
-  expect(clock.turn()).toBe(false);
+  expect(clock.step()).toBe(false);
 });
 
 it('a disk that does not list its files now is asked again later', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const warnings: unknown[] = [];
   let listed = 0;
   const list = (): void => {
@@ -37,8 +37,8 @@ it('a disk that does not list its files now is asked again later', () => {
     wal: { purge: list },
     snapshotter: { purge: list },
   } as unknown as PurgeOptions);
-  clock.turn();
+  clock.step();
   expect([listed, warnings.length]).toEqual([2, 2]);
-  clock.turn();
+  clock.step();
   expect([listed, warnings.length]).toEqual([4, 2]);
 });

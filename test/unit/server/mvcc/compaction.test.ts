@@ -343,7 +343,7 @@ describe('a compaction after another one', () => {
 test('a hash in slices is not disturbed by writes and a compaction behind it', () => {
   const h = filled(5);
   const expected = hashKV(filled(5), 300);
-  h.clock.lookMs = 1;
+  h.clock.msPerRead = 1;
   let result: HashResult | undefined;
   h.store.hashByRev(300, (_, r) => (result = r));
   expect(result).toBeUndefined();

@@ -70,10 +70,10 @@ describe('a range', () => {
   test('of many keys that meets it in a later turn lets a compaction go on', () => {
     const { h, told } = setUp();
     for (let i = 0; i < 500; i++) h.put(`k${String(i).padStart(3, '0')}`, i === 400 ? 'bad' : 'v');
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     expect(sliced(h, everything)).toMatchObject({ error: { code: 'damaged-row' }, result: undefined });
     expect(told).toHaveLength(1);
-    h.clock.lookMs = 0;
+    h.clock.msPerRead = 0;
     h.compact(400);
     expect(h.store.compactRev).toBe(400);
   });

@@ -6,7 +6,8 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { Store } from '../../../../src/server/mvcc/store.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { ManualClock, open, settle } from '../../store/revlog/harness.ts';
+import { open, settle } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Version {
   readonly main: number;
@@ -14,7 +15,7 @@ interface Version {
 }
 
 class Filled {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
   readonly random: SeededRandom;
   /** Versions of each key that should be in the store. */

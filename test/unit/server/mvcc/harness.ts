@@ -6,8 +6,8 @@ import type { KeyRange } from '../../../../src/store/backend.ts';
 import { Store, type StoreOptions } from '../../../../src/server/mvcc/store.ts';
 import type { RangeQuery, RangeResult, WatchEvent, WatchOptions } from '../../../../src/server/mvcc/types.ts';
 import type { WriteTxn } from '../../../../src/server/mvcc/write-txn.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { ModelBackend } from './model-backend.ts';
-import { TestClock } from './test-clock.ts';
 
 export interface Kv {
   readonly key: string;
@@ -62,13 +62,13 @@ export function rangeText(result: RangeResult): string[] {
 }
 
 export class Harness {
-  readonly clock: TestClock;
+  readonly clock: FakeClock;
   backend: ModelBackend;
   store: Store;
   readonly #options: Partial<StoreOptions>;
 
   constructor(options: Partial<StoreOptions> & { journal?: boolean } = {}) {
-    this.clock = new TestClock();
+    this.clock = new FakeClock({ startMs: 1000 });
     this.#options = options;
     this.backend = new ModelBackend({ clock: this.clock, journal: options.journal ?? false });
     this.store = this.open();

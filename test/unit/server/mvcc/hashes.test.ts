@@ -71,7 +71,7 @@ function fillBuckets(h: Harness, member: NonNullable<Step['member']>): void {
 describe.each(recording.scenarios)('$name', ({ steps }) => {
   test.each([0, 0.2])('a look at the clock takes %d ms', (lookMs) => {
     const h = new Harness();
-    h.clock.lookMs = lookMs;
+    h.clock.msPerRead = lookMs;
     let hashes = 0;
     steps.forEach((step, i) => {
       if (step.hashKV !== undefined) {

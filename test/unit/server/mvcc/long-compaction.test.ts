@@ -6,13 +6,14 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { Store } from '../../../../src/server/mvcc/store.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import type { Row } from '../../../../src/store/backend.ts';
-import { ManualClock, open } from '../../store/revlog/harness.ts';
+import { open } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const hourMs = 60 * 60 * 1000;
 
 /** Writes, compacts in batches of ten rows with so long between them, and tells what is left. */
 async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashResult | undefined; rows: string[] }> {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { verify: false });
@@ -41,7 +42,7 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
   });
   backend.setConsistentIndex(++index, 1);
   while (!done) {
-    expect(clock.turn()).toBe(true);
+    expect(clock.step()).toBe(true);
     await Promise.resolve();
   }
   const rows: string[] = [];

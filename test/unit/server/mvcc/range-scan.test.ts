@@ -56,8 +56,8 @@ test.each([1, 2, 3])('seed %d', (seed) => {
       gatherBytesMax: pick(2) === 0 ? pick(400) : Infinity,
       total: current && limit > 0 ? h.backend.countLatest(keyRange(key, end)) : undefined,
     });
-    h.clock.lookMs = pick(2);
-    while (!scan.advance(new SliceBudget(h.clock, h.clock.mono()))) h.clock.lookMs = pick(2);
+    h.clock.msPerRead = pick(2);
+    while (!scan.advance(new SliceBudget(h.clock, h.clock.mono()))) h.clock.msPerRead = pick(2);
     const expected = model.at(rev, key, end);
     expect(scan.count).toBe(expected.length);
     const kvs =

@@ -13,7 +13,7 @@ test('a range that began before a compaction has every key', () => {
   const old = h.store.currentRev;
   fill('new');
   // Each look at the clock costs so much that a slice ends after a few keys.
-  h.clock.lookMs = 3;
+  h.clock.msPerRead = 3;
   const counts: (number | undefined)[] = [];
   for (let i = 0; i < 3; i++)
     h.store.rangeSliced({ ...query(everything), rev: old }, { cancelled: false }, (error, result) => {

@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { sleep } from '../../../support/wait.mjs';
 
 const etcd = process.argv[2];
 if (etcd === undefined) throw new Error('usage: record-hashes.mjs PATH/TO/etcd');
@@ -57,7 +58,7 @@ class Member {
       } catch {
         // Not up yet.
       }
-      await new Promise((r) => setTimeout(r, 50));
+      await sleep(50);
     }
     throw new Error('etcd does not start');
   }

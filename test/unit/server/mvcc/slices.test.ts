@@ -1,12 +1,12 @@
 // Long work leaves the loop to others every two milliseconds, and looks at the clock only now and then.
 import { describe, expect, it } from 'vitest';
 import { runSliced, SliceBudget } from '../../../../src/server/mvcc/slices.ts';
-import { TestClock } from './test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 describe('a slice', () => {
   /** Rows of this size until the slice is over. */
   const rowsOf = (bytes: number, until = 0): number => {
-    const budget = new SliceBudget(new TestClock(), until);
+    const budget = new SliceBudget(new FakeClock({ startMs: 1000 }), until);
     for (let rows = 1; ; rows++) if (rows > 1000 || budget.spend(bytes)) return rows;
   };
 
@@ -20,7 +20,7 @@ describe('a slice', () => {
   });
 
   it('goes on while there is time, and ends with it', () => {
-    const clock = new TestClock();
+    const clock = new FakeClock({ startMs: 1000 });
     const now = clock.mono();
     expect(rowsOf(0, Infinity)).toBeGreaterThan(1000);
     expect([new SliceBudget(clock, now + 1).isSpent(), new SliceBudget(clock, now).isSpent()]).toEqual([false, true]);
@@ -32,7 +32,7 @@ describe('a slice', () => {
 });
 
 it('the first slice runs at once, each further one in a turn of its own, for two milliseconds', () => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000 });
   const given: number[] = [];
   runSliced(clock, { slice: (until) => (given.push(until - clock.mono()), given.length === 3) });
   expect([given, clock.deferredCount]).toEqual([[2], 1]);

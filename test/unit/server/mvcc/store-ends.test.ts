@@ -6,7 +6,7 @@ import { bytes, everything, Harness, query } from './harness.ts';
 function filled(keys = 1000): Harness {
   const h = new Harness({ compactionBatchRows: 50 });
   for (let i = 0; i < keys; i++) h.put(`k${i % 500}`, String(i));
-  h.clock.lookMs = 1;
+  h.clock.msPerRead = 1;
   return h;
 }
 
@@ -28,7 +28,7 @@ describe('a closed store', () => {
 
 test('a compaction that rests between two batches leaves no timer', () => {
   const h = filled();
-  h.clock.lookMs = 0;
+  h.clock.msPerRead = 0;
   let compacted = false;
   h.store.compact(900, () => (compacted = true));
   h.clock.settle(() => h.store.stats.compactedRows > 0 && h.clock.deferredCount === 0);
@@ -73,7 +73,7 @@ describe('other content', () => {
   test('has hashes begin anew, and ends compactions without one', () => {
     const h = filled();
     const other = filled(700);
-    other.clock.lookMs = 0;
+    other.clock.msPerRead = 0;
     let expected: unknown;
     other.store.hashByRev(0, (_, hash) => (expected = hash));
     let whole: unknown;

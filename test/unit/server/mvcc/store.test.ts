@@ -138,7 +138,7 @@ describe('sliced ranges', () => {
 
   test('a large one gives the turn away, and stays at its revision while writes and a compaction go on', () => {
     const h = filled(1000);
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     const out = collect(h, query(everything, { rev: 2 }));
     expect(out.calls).toBe(0);
     for (let i = 0; i < 1000; i += 2) h.delete(`k${String(i).padStart(6, '0')}`);
@@ -160,7 +160,7 @@ describe('sliced ranges', () => {
 
   test('cancelled in between, it ends without a result and lets compaction go on', () => {
     const h = filled(1000);
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     const signal = { cancelled: false };
     const ends: unknown[] = [];
     h.store.rangeSliced(query(everything), signal, (error, result) => ends.push([error, result]));
@@ -174,7 +174,7 @@ describe('sliced ranges', () => {
 
   test('begins anew when the content is replaced', () => {
     const h = filled(1000);
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     const out = collect(h);
     const other = filled(10);
     h.store.restore(other.backend);

@@ -80,11 +80,11 @@ test('very many events leave the loop to others, and everybody has them soon', (
   for (let i = 0; i < 5; i++) watch(stream);
   const keys = many(1000);
   // Each look at the clock takes longer than a turn should.
-  h.clock.lookMs = 3;
+  h.clock.msPerRead = 3;
   h.txn((t) => {
     for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
   });
-  h.clock.lookMs = 0;
+  h.clock.msPerRead = 0;
   expect([got.size, h.store.watchers.owesEvents]).toEqual([0, true]);
   h.clock.settle();
   expect([...got.values()].map((events) => events.length)).toEqual([1000, 1000, 1000, 1000, 1000]);
@@ -95,7 +95,7 @@ test('a transaction for very many watchers is matched in several turns', () => {
   const streams = [open('a'), open('b')];
   for (let i = 0; i < 200; i++) for (const stream of streams) watch(stream);
   const keys = many(10);
-  h.clock.lookMs = 3;
+  h.clock.msPerRead = 3;
   h.txn((t) => {
     for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
   });
@@ -108,7 +108,7 @@ test('a transaction for very many watchers is matched in several turns', () => {
     turns++;
   }
   expect(turns).toBeGreaterThan(10);
-  h.clock.lookMs = 0;
+  h.clock.msPerRead = 0;
   h.clock.settle();
   expect([got.size, got.has('a200'), got.has('b7')]).toEqual([399, false, false]);
   for (const events of got.values()) expect(events).toEqual(keys.map((key) => `${key}=v@2`));
@@ -119,7 +119,7 @@ test('a transaction does not wait until the watchers of a closed stream are remo
   for (let i = 0; i < 6400; i++) watch(closing, {}, keyRange(`other${i}`));
   watch(stream);
   // Each look at the clock takes longer than a turn should.
-  h.clock.lookMs = 3;
+  h.clock.msPerRead = 3;
   closing.close();
   h.txn((t) => {
     for (const key of many(2)) t.put(bytes(key), bytes('v'), 0n);
@@ -133,9 +133,9 @@ test('a transaction does not wait until the watchers of a closed stream are remo
 describe('more watchers of a key than one turn can tell', () => {
   const put = (value: string, lookMs = 3): void => {
     // Each look at the clock takes longer than a turn should.
-    h.clock.lookMs = lookMs;
+    h.clock.msPerRead = lookMs;
     h.put('k', value);
-    h.clock.lookMs = 0;
+    h.clock.msPerRead = 0;
   };
 
   test('are told in later turns, of each change once and in order', () => {
@@ -255,7 +255,7 @@ describe('more watchers of a key than one turn can tell', () => {
     const progress = new Set([other.progressRev]);
     for (let i = 0; i < untoldChangesMax; i++) h.put('k', 'v');
     expect(h.store.watchers.mustWait).toBe(true);
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     while (h.clock.turn()) progress.add(other.progressRev);
     expect(h.store.watchers.mustWait).toBe(false);
     // Progress follows round by round.

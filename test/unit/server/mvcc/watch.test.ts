@@ -321,7 +321,7 @@ describe('watchers of the past', () => {
   test('one that wants little does not wait for one that wants all', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 20_000; i++) h.put('a', 'x');
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     r.watch(keyRange('a'), { startRev: 1 });
     h.clock.turn();
     r.watch(keyRange('a'), { startRev: h.store.currentRev - 5 });
@@ -340,7 +340,7 @@ describe('watchers of the past', () => {
   test('history is read beside writes and compaction, without a gap', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 3000; i++) h.put(`k${String(i % 7)}`, String(i));
-    h.clock.lookMs = 0.5;
+    h.clock.msPerRead = 0.5;
     r.watch(everything, { startRev: 2 });
     for (let i = 3000; i < 4000; i++) {
       h.put(`k${String(i % 7)}`, String(i));
@@ -404,7 +404,7 @@ test('very many watchers hear of a received store over several turns, and of no 
   leader.txn((t) => {
     for (let i = 0; i < count; i++) t.put(bytes(`k${i}`), bytes('new'), 0n);
   });
-  h.clock.lookMs = 3;
+  h.clock.msPerRead = 3;
   let done = false;
   h.store.restore(leader.backend, () => (done = true));
   h.backend = leader.backend;
@@ -573,7 +573,7 @@ describe('streams', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 2000; i++) r.watch(keyRange('a', 'b'));
     // Each look at the clock is a millisecond later.
-    h.clock.lookMs = 1;
+    h.clock.msPerRead = 1;
     r.stream.close();
     const left = h.store.watchers.watcherCount;
     expect(left).toBeGreaterThan(1000);

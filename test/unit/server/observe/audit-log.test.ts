@@ -7,7 +7,7 @@ import { Code } from '../../../../src/api/status.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { AuditLog } from '../../../../src/server/observe/audit-log.ts';
 import { type HandledCall, type MethodObserver, silentObserver } from '../../../../src/wire/observer.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
@@ -16,7 +16,7 @@ beforeEach(() => {
   lines = [];
 });
 const entries = (): Entry[] => lines.map((line) => JSON.parse(line) as Entry);
-const clock = Object.assign(new TestClock(), { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
+const clock = Object.assign(new FakeClock({ startMs: 1000 }), { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
 const audit = (...prefixes: string[]): AuditLog => new AuditLog({ clock, prefixes, write: (line) => void lines.push(line) });
 const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false };
 

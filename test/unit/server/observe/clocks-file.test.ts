@@ -4,10 +4,10 @@ import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { ClocksFile, clocksFileName } from '../../../../src/server/observe/clocks-file.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('reads the file that a member left in format 1', () => {
-  const disk = new MemoryDisk(new TestClock());
+  const disk = new MemoryDisk(new FakeClock({ startMs: 1000 }));
   disk.mkdir('member', 0o700);
   const file = disk.open(`member/${clocksFileName}`, { write: true, create: true });
   file.write(readFileSync(join(import.meta.dirname, '../../../data/stores/revision-clocks-1')), 0);

@@ -8,7 +8,7 @@ import { utf8 } from '../../../../src/base/bytes.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { RequestLog } from '../../../../src/server/observe/request-log.ts';
 import { type HandledCall, type MethodObserver, silentObserver } from '../../../../src/wire/observer.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Line {
   readonly level: string;
@@ -35,7 +35,7 @@ const logAt = (debugEnabled: boolean): Log => ({
 
 /** The moment at which each call below is over. */
 const nowMs = 10_000;
-const clock = Object.assign(new TestClock(), { mono: () => nowMs, wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
+const clock = Object.assign(new FakeClock({ startMs: 1000 }), { mono: () => nowMs, wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
 
 function logger(options: { readonly debug?: boolean; readonly slowMs?: number; readonly slowApplyMs?: number } = {}): RequestLog {
   return new RequestLog(silentObserver, {

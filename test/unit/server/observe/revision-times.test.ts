@@ -8,9 +8,9 @@ import { type AppliedEntry, RevisionTimes } from '../../../../src/server/observe
 import { decodeTimes } from '../../../../src/store/times/times-file.ts';
 import { TimesTable } from '../../../../src/store/times/times-table.ts';
 import { random } from '../../../support/random.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
-class PassingClock extends TestClock {
+class PassingClock extends FakeClock {
   passed = 0;
   isWrongBy = 0;
   /** Time that the monotonic clock has not counted. */
@@ -38,7 +38,7 @@ interface Entry {
 
 /** A member: its raft log, the store's last commit, and its times. */
 class Life {
-  readonly clock = new PassingClock();
+  readonly clock = new PassingClock({ startMs: 1000 });
   readonly disk = new MemoryDisk(this.clock);
   readonly log: Entry[] = [];
   committed = 1;

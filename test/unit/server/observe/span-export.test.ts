@@ -2,50 +2,20 @@
 import { describe, expect, it } from 'vitest';
 import { ExportTraceServiceRequest } from '../../../../src/api/gen/otlp-collector.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
-import type { Clock } from '../../../../src/base/clock.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { SpanExport } from '../../../../src/server/observe/span-export.ts';
 import type { FinishedSpan } from '../../../../src/server/observe/tracer.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { nextTurn } from '../../../support/wait.mjs';
 
-/** Time goes on by `pass`. */
-class ManualClock implements Clock {
-  now = 1000;
-  #timers = new Set<{ at: number; fn: () => void }>();
-  mono = (): number => this.now;
-  /** By which somebody has set the wall clock. */
-  set = 0;
-  wall = (): number => 1_700_000_000_000 + this.now + this.set;
-  get timers(): number {
-    return this.#timers.size;
-  }
-  after(ms: number, fn: () => void): { cancel(): void } {
-    const timer = { at: this.now + ms, fn };
-    this.#timers.add(timer);
-    return { cancel: () => void this.#timers.delete(timer) };
-  }
-  every(): never {
-    throw new Error('not used');
-  }
-  defer(fn: () => void): void {
-    fn();
-  }
-  async pass(ms: number): Promise<void> {
-    const end = this.now + ms;
-    for (;;) {
-      await settled();
-      const next = [...this.#timers].filter((t) => t.at <= end).sort((a, b) => a.at - b.at)[0];
-      if (next === undefined) break;
-      this.#timers.delete(next);
-      this.now = Math.max(this.now, next.at);
-      next.fn();
-    }
-    this.now = end;
-  }
+/** Lets time pass, with promise callbacks between the timers. */
+async function pass(clock: FakeClock, ms: number): Promise<void> {
+  const end = clock.now + ms;
+  do await nextTurn();
+  while (clock.fire(end - clock.now));
+  clock.now = end;
 }
-
-/** Promises that are due have run. */
-const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 const span = (name: string): FinishedSpan => ({
   scope: 'work',
@@ -72,13 +42,13 @@ type Answer = 'ok' | 'away' | 'refused' | 'hang' | 'some';
 
 function setUp(): {
   spans: SpanExport;
-  clock: ManualClock;
+  clock: FakeClock;
   requests: ExportTraceServiceRequest[];
   warnings: string[];
   answer: { next: Answer };
   closed: () => boolean;
 } {
-  const clock = new ManualClock();
+  const clock = new FakeClock({ startMs: 1000, defer: (fn) => fn() });
   const requests: ExportTraceServiceRequest[] = [];
   const warnings: string[] = [];
   const answer: { next: Answer } = { next: 'ok' };
@@ -109,10 +79,10 @@ describe('the export of spans', () => {
     const { spans, clock, requests } = setUp();
     spans.add(span('a'));
     spans.add(span('b'));
-    await clock.pass(4999);
+    await pass(clock, 4999);
     expect(requests.length).toBe(0);
-    await clock.pass(1);
-    await settled();
+    await pass(clock, 1);
+    await nextTurn();
     expect(requests.length).toBe(1);
     expect(names(requests[0]!)).toEqual(['a', 'b']);
     const [resource] = requests[0]!.resourceSpans;
@@ -131,15 +101,15 @@ describe('the export of spans', () => {
       true,
     ]);
     expect(a!.flags).toBe(0x101);
-    expect([spans.sent, clock.timers]).toEqual([2, 0]);
+    expect([spans.sent, clock.timers.size]).toEqual([2, 0]);
   });
 
   it('sends a full batch at once, and one after the other', async () => {
     const { spans, clock, requests } = setUp();
     for (let i = 0; i < 1200; i++) spans.add(span(`s${i}`));
-    await clock.pass(0);
+    await pass(clock, 0);
     expect(requests.map((r) => names(r).length)).toEqual([512, 512]);
-    await clock.pass(5000);
+    await pass(clock, 5000);
     expect(requests.map((r) => names(r).length)).toEqual([512, 512, 176]);
     expect(requests.flatMap(names)).toEqual(Array.from({ length: 1200 }, (_, i) => `s${i}`));
   });
@@ -149,18 +119,18 @@ describe('the export of spans', () => {
     answer.next = 'away';
     for (let i = 0; i < 512 + 2048 + 100; i++) spans.add(span('x'));
     expect(spans.lost).toBe(100);
-    await clock.pass(12_000);
+    await pass(clock, 12_000);
     expect(requests.length).toBe(3);
     expect(spans.sent).toBe(0);
     expect(warnings.length).toBe(1);
     answer.next = 'ok';
-    await clock.pass(10_000);
+    await pass(clock, 10_000);
     expect(spans.sent).toBe(512 + 2048);
-    await clock.pass(60_000);
+    await pass(clock, 60_000);
     answer.next = 'away';
     requests.length = 0;
     spans.add(span('y'));
-    await clock.pass(60_000);
+    await pass(clock, 60_000);
     // Then the batch is lost.
     expect(requests.length).toBe(5);
     expect(spans.lost).toBe(101);
@@ -171,7 +141,7 @@ describe('the export of spans', () => {
     const { spans, clock, requests, answer } = setUp();
     answer.next = 'refused';
     spans.add(span('x'));
-    await clock.pass(30_000);
+    await pass(clock, 30_000);
     expect(requests.length).toBe(1);
     expect(spans.lost).toBe(1);
   });
@@ -192,9 +162,9 @@ describe('the export of spans', () => {
     spans.add(span('last'));
     let over = false;
     const closing = spans.close().then(() => (over = true));
-    await clock.pass(1999);
+    await pass(clock, 1999);
     expect(over).toBe(false);
-    await clock.pass(1);
+    await pass(clock, 1);
     await closing;
     expect(closed()).toBe(true);
   });
@@ -203,19 +173,19 @@ describe('the export of spans', () => {
     const { spans, clock, answer, warnings } = setUp();
     answer.next = 'some';
     for (const name of ['a', 'b', 'c']) spans.add(span(name));
-    await clock.pass(5000);
+    await pass(clock, 5000);
     expect([spans.sent, spans.lost, warnings.length]).toEqual([1, 2, 1]);
     spans.add(span('d'));
-    await clock.pass(5000);
+    await pass(clock, 5000);
     expect([spans.sent, spans.lost]).toEqual([1, 3]);
   });
 
   it('follows a clock that was set by more than a tenth of a second', async () => {
     const { spans, clock, requests } = setUp();
     const startOf = async (set: number): Promise<bigint> => {
-      clock.set = set;
+      clock.wallOffsetMs = 1_700_000_000_000 + set;
       spans.add(span('a'));
-      await clock.pass(5000);
+      await pass(clock, 5000);
       return (requests.at(-1)?.resourceSpans[0]?.scopeSpans[0]?.spans[0]?.startTimeUnixNano ?? 0n) - 1_700_000_001_000_250_000n;
     };
     expect([await startOf(100), await startOf(101), await startOf(0)]).toEqual([0n, 101_000_000n, 0n]);
@@ -224,7 +194,7 @@ describe('the export of spans', () => {
   it('tells calls from work, failures, and parents that are elsewhere', async () => {
     const { spans, clock, requests } = setUp();
     spans.add({ ...span('call'), scope: 'call', remoteParent: true, failed: true });
-    await clock.pass(5000);
+    await pass(clock, 5000);
     const scopes = requests[0]?.resourceSpans[0]?.scopeSpans ?? [];
     expect(scopes.map((s) => [s.scope?.name, s.scope?.version])).toEqual([['tsetcd/wire', '3.7.1']]);
     expect(scopes[0]?.spans[0]).toMatchObject({ flags: 0x301, status: { code: 2 } });
@@ -235,20 +205,20 @@ describe('the export of spans', () => {
     spans.add(span('a'));
     await spans.close();
     await spans.close();
-    expect([clock.timers, requests.length]).toEqual([0, 1]);
+    expect([clock.timers.size, requests.length]).toEqual([0, 1]);
     // One that is away is not asked twice by a member that stops.
     const other = setUp();
     other.answer.next = 'away';
     other.spans.add(span('a'));
     await other.spans.close();
-    expect([other.clock.timers, other.requests.length, other.spans.lost, other.closed()]).toEqual([0, 1, 1, true]);
+    expect([other.clock.timers.size, other.requests.length, other.spans.lost, other.closed()]).toEqual([0, 1, 1, true]);
   });
 
   it('sends all that waits at its end, one batch after the other', async () => {
     const { spans, requests, clock } = setUp();
     for (let i = 0; i < 1100; i++) spans.add(span(`s${i}`));
     await spans.close();
-    expect([requests.map((r) => names(r).length), spans.sent, clock.timers]).toEqual([[512, 512, 76], 1100, 0]);
+    expect([requests.map((r) => names(r).length), spans.sent, clock.timers.size]).toEqual([[512, 512, 76], 1100, 0]);
   });
 
   it('says who it is only where it has a name', async () => {
@@ -258,7 +228,7 @@ describe('the export of spans', () => {
     const channel = { unary, close: () => undefined } as unknown as Channel;
     const spans = new SpanExport({ channel, clock, log: silentLog, serviceName: 'etcd', instanceId: '', version: '3.7.1' });
     spans.add(span('a'));
-    await clock.pass(5000);
+    await pass(clock, 5000);
     expect(requests[0]?.resourceSpans[0]?.resource?.attributes.map((a) => a.key)).toEqual(['service.name']);
   });
 });

@@ -8,10 +8,10 @@ import type { Row } from '../../../../src/store/backend.ts';
 import { encodeTimes } from '../../../../src/store/times/times-file.ts';
 import { TimesTable } from '../../../../src/store/times/times-table.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 class Place {
-  readonly clock = new TestClock();
+  readonly clock = new FakeClock({ startMs: 1000 });
   readonly disk = new FaultyDisk(this.clock);
   times = this.#open();
   readonly asked: bigint[] = [];

@@ -11,7 +11,7 @@ import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
 import { indexReceived } from '../../../../src/server/start/index-received.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
@@ -28,7 +28,7 @@ export interface Exchange {
 export const own = { memberId: 1n, clusterId: 0x9cn, serverVersion: '3.7.1', peerUrls: () => ['http://a:1'] };
 
 export class PeerPort {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
   readonly times = new TimesTable();
   readonly inbox = new StoreInbox({

@@ -7,12 +7,12 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { MemberId } from '../../../../src/raft/types.ts';
 import { goneOnWithoutName } from '../../../../src/server/membership/note-names.ts';
 import { GoneOnWithout } from '../../../../src/server/peer/gone-on-without.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/gone-on-without-1.txt'));
 const ids = [1n, 0xc0ffeen, 0x8e9e05c52164694dn];
 
-let clock: ManualClock;
+let clock: FakeClock;
 let disk: MemoryDisk;
 let connected: Set<MemberId>;
 let met: readonly MemberId[];
@@ -34,7 +34,7 @@ const start = (): GoneOnWithout =>
 const agos = (gone: GoneOnWithout): (number | undefined)[] => ids.slice(1).map((id) => gone.secondsAgo.get(id));
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock({ wallOffsetMs: 0 });
   disk = new MemoryDisk(clock);
   disk.mkdir('member', 0o700);
   [connected, met, members, isLed, warnings] = [new Set(ids), ids, ids, true, 0];
@@ -61,14 +61,14 @@ it('the note of the first version that wrote one is read', () => {
 it('the last time with a leader and without a member is known after a kill, to five seconds', () => {
   clock.now = startMs;
   start();
-  clock.turn();
+  clock.step();
   connected.delete(other);
-  clock.turn();
+  clock.step();
   isLed = false;
-  clock.turn();
+  clock.step();
   [isLed, clock.now] = [true, startMs + 10_000];
   connected.delete(third);
-  for (let i = 0; i < 4; i++) clock.turn();
+  for (let i = 0; i < 4; i++) clock.step();
   expect(written()).toBe(sample.toString().replace(/17980995\d\d/g, '1798099560'));
   [connected, met] = [new Set(), []];
   clock.now = startMs + 60_000;
@@ -78,19 +78,19 @@ it('the last time with a leader and without a member is known after a kill, to f
 it('an orderly stop writes it as it is', () => {
   clock.now = startMs;
   const gone = start();
-  clock.turn();
+  clock.step();
   connected.delete(other);
-  for (let i = 0; i < 4; i++) clock.turn();
+  for (let i = 0; i < 4; i++) clock.step();
   gone.close();
   expect(written()).toContain('c0ffee 1798099555\n');
-  expect(clock.turn()).toBe(false);
+  expect(clock.step()).toBe(false);
 });
 
 it('nothing is noted without a leader, nor of members that a young one has not met', () => {
   met = [third];
   const gone = start();
   [isLed, connected] = [false, new Set()];
-  clock.turn();
+  clock.step();
   expect(agos(gone)).toEqual([undefined, undefined]);
   isLed = true;
   expect(agos(gone)).toEqual([undefined, 0]);
@@ -100,12 +100,12 @@ it('nothing is noted without a leader, nor of members that a young one has not m
 
 it('a member that is connected again, or was removed, is forgotten, also after a restart', () => {
   const gone = start();
-  clock.turn();
+  clock.step();
   connected.clear();
   expect(agos(gone)).toEqual([0, 0]);
   connected.add(other);
   members = [1n, other];
-  clock.turn();
+  clock.step();
   [connected, met] = [new Set(), []];
   expect(agos(start())).toEqual([undefined, undefined]);
 });
@@ -113,7 +113,7 @@ it('a member that is connected again, or was removed, is forgotten, also after a
 it('a clock that was set back does not make a time later than now', () => {
   clock.now = startMs;
   const gone = start();
-  clock.turn();
+  clock.step();
   connected.clear();
   expect(agos(gone)).toEqual([0, 0]);
   [clock.now, isLed] = [startMs - 3_600_000, false];
@@ -123,12 +123,12 @@ it('a clock that was set back does not make a time later than now', () => {
 it('a full disk does not keep a member from noting them: it has taken the room before', () => {
   clock.now = startMs;
   const gone = start();
-  clock.turn();
+  clock.step();
   const file = disk.open(`member/${goneOnWithoutName}`, { write: false });
   const [size, sizes] = [file.size(), new Set<number>()];
   for (const id of [other, third]) {
     connected.delete(id);
-    clock.turn();
+    clock.step();
     sizes.add(file.size());
   }
   gone.close();
@@ -137,15 +137,15 @@ it('a full disk does not keep a member from noting them: it has taken the room b
   disk.unlink(`member/${goneOnWithoutName}`);
   members = [1n];
   start();
-  clock.turn();
+  clock.step();
   expect(disk.list('member')).toEqual([]);
 });
 
 it('tells for how long there has been a leader since the start', () => {
   const gone = start();
-  clock.turn();
+  clock.step();
   const first = gone.ledSeconds;
-  for (let i = 0; i < 3; i++) clock.turn();
+  for (let i = 0; i < 3; i++) clock.step();
   expect(gone.ledSeconds - first).toBe(3);
   isLed = false;
   expect(gone.ledSeconds).toBe(0);
@@ -155,11 +155,11 @@ it('tells for how long there has been a leader since the start', () => {
 
 it('a disk that takes no note is reported once', () => {
   const gone = start();
-  clock.turn();
+  clock.step();
   disk.removeTree('member');
   for (const id of [other, third]) {
     connected.delete(id);
-    clock.turn();
+    clock.step();
   }
   expect([agos(gone), warnings]).toEqual([[0, 0], 1]);
 });

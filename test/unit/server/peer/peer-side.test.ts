@@ -13,10 +13,10 @@ import { peerSide } from '../../../../src/server/peer/peer-side.ts';
 import { notRunning, removedSender } from '../../../../src/server/peer/transport.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { configOf } from '../bootstrap/harness.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('serves the member that it is bound to, until it is closed', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock({ wallOffsetMs: 0 });
   const disk = new MemoryDisk(clock);
   let threads = 0;
   disk.thread = () => (threads++, { submit: () => undefined, pending: 0, close: () => threads-- });
@@ -81,5 +81,5 @@ it('serves the member that it is bound to, until it is closed', () => {
   side.handler({ method: 'POST', path: '/raft/snapshot', headers } as unknown as HttpRequest, {} as HttpResponse);
   expect(threads).toBe(1);
   side.close();
-  expect([transport.receive(message), clock.turn(), threads]).toEqual([notRunning, false, 0]);
+  expect([transport.receive(message), clock.step(), threads]).toEqual([notRunning, false, 0]);
 });

@@ -4,10 +4,10 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { PeerStatus } from '../../../../src/server/peer/peer-status.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('counts as active from the first success to the first failure behind it', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const told: unknown[] = [];
   const log = {
     ...silentLog,

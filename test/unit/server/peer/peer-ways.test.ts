@@ -11,7 +11,7 @@ import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { Peer, type PeerOptions, Remote } from '../../../../src/server/peer/peer.ts';
 import type { StreamKind } from '../../../../src/server/peer/stream-writer.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 class Stream {
   readonly kind: StreamKind;
@@ -36,7 +36,7 @@ class Stream {
   }
 }
 
-let clock: ManualClock;
+let clock: FakeClock;
 let posts: { readonly path: string; cancelled: boolean; done: (error: Error | undefined, answer: unknown) => void }[];
 let dials: { readonly path: string; destroyed: boolean; readonly request: EventEmitter }[];
 let closed: number;
@@ -45,7 +45,7 @@ let received: unknown[][];
 let options: PeerOptions;
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [posts, dials, closed, unreachable, received] = [[], [], 0, [], []];
   const client = {
     url: 'http://b:1',
@@ -155,14 +155,14 @@ it('a stop ends streams both ways, posts, probes and connections, once', () => {
     [true],
     [true, true],
   ]);
-  expect([closed, unreachable, clock.turn()]).toEqual([1, [], false]);
+  expect([closed, unreachable, clock.step()]).toEqual([1, [], false]);
 });
 
 it('a remote has posts alone, and ends with them', () => {
   const remote = new Remote(options);
   remote.send(append(1));
   remote.flush();
-  expect([posts.map((p) => p.path), dials, clock.turn()]).toEqual([['/raft'], [], false]);
+  expect([posts.map((p) => p.path), dials, clock.step()]).toEqual([['/raft'], [], false]);
   remote.send(vote(2));
   posts[1]?.done(new Error('away'), undefined);
   expect(unreachable).toEqual([2n]);

@@ -6,8 +6,8 @@ import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { Peer } from '../../../../src/server/peer/peer.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
 import { nobody } from '../../../support/nobody.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('a stream that its peer closes makes it inactive, and unreachable to raft', () => {
   const told: unknown[] = [];
@@ -17,7 +17,7 @@ it('a stream that its peer closes makes it inactive, and unreachable to raft', (
     id: 2n,
     own: { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] },
     client: new PeerClient({ urls: [`http://${nobody}`], dialMs: 1000, lookup: () => undefined }),
-    clock: new ManualClock(),
+    clock: new FakeClock(),
     log: { ...silentLog, warn },
     metrics: new PeerMetrics(new MetricsRegistry()),
     readTimeoutMs: 5000,

@@ -3,11 +3,11 @@ import { beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import type { Answer, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { Prober } from '../../../../src/server/peer/prober.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 type Done = (error: Error | undefined, answer: Answer | undefined) => void;
 
-let clock: ManualClock;
+let clock: FakeClock;
 let asked: Done[];
 let cancelled: number;
 let roundTrips: number[];
@@ -15,7 +15,7 @@ let warnings: [string, LogFields | undefined][];
 let prober: Prober;
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock({ wallOffsetMs: 0 });
   [asked, cancelled, roundTrips, warnings] = [[], 0, [], []];
   const ask = (_options: unknown, done: Done): { cancel(): void } => {
     asked.push(done);
@@ -31,7 +31,7 @@ beforeEach(() => {
 });
 
 const runTo = (ms: number): void => {
-  while (clock.turn(ms - clock.now));
+  while (clock.step(ms - clock.now));
   clock.now = ms;
 };
 /** The peer's clock, `driftMs` behind this one's, in Go's nanoseconds. */
@@ -94,5 +94,5 @@ it('a peer that does not answer, or not as it should, is told of every five seco
 it('a stop ends the question and the next ones', () => {
   runTo(4000);
   prober.stop();
-  expect([cancelled, clock.turn()]).toEqual([1, false]);
+  expect([cancelled, clock.step()]).toEqual([1, false]);
 });

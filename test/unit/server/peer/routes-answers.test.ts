@@ -119,7 +119,7 @@ describe('a snapshot', () => {
     new PeerPort({ cluster: { isRemoved: () => false } }, { knows: () => true, receive: () => refused });
   const send = (port: PeerPort, type: MessageType = MessageType.MsgSnap): ReturnType<PeerPort['request']> => {
     const answer = port.request('POST', '/raft/snapshot', peer, framed(type));
-    while (port.clock.turn());
+    while (port.clock.step());
     return answer;
   };
 

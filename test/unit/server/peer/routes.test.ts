@@ -142,7 +142,7 @@ describe('a snapshot', () => {
     return exchange;
   };
   const settle = (): void => {
-    while (port.clock.turn());
+    while (port.clock.step());
   };
 
   it('goes to raft once its database is kept', () => {

@@ -5,7 +5,7 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { type ReceiveError, receiveSnapshot } from '../../../../src/server/peer/snapshot-receiver.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const snapshot = (index: number, data = Buffer.alloc(500, 'm')): Message => ({
   ...MessageCodec.create(),
@@ -29,7 +29,7 @@ interface Outcome {
 
 /** One transfer, and what was told of it. */
 class Transfer {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
   readonly outcomes: Outcome[] = [];
   readonly begun: (number | undefined)[] = [];
@@ -71,7 +71,7 @@ class Transfer {
 
   /** Has the disk's thread report what it has done. */
   settle(): this {
-    while (this.clock.turn());
+    while (this.clock.step());
     return this;
   }
 

@@ -5,12 +5,12 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { splitOffName } from '../../../../src/server/membership/note-names.ts';
 import { SplitOff } from '../../../../src/server/peer/split-off.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/split-off-1.txt'));
 
 function newDisk(): MemoryDisk {
-  const disk = new MemoryDisk(new TestClock());
+  const disk = new MemoryDisk(new FakeClock({ startMs: 1000 }));
   disk.mkdir('member', 0o700);
   return disk;
 }

@@ -9,7 +9,7 @@ import { indexReceived } from '../../../../src/server/start/index-received.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { compare, open } from '../../store/revlog/harness.ts';
-import { StepClock } from '../../store/step-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { Leader } from './store-delivery.ts';
 
 it('is there whole or not at all', async () => {
@@ -19,7 +19,7 @@ it('is there whole or not at all', async () => {
   const path = `${dir}/000000000000000a.snap.db`;
   let [whole, none, crashes] = [0, 0, 0];
   for (let k = 1; ; k++) {
-    const clock = new StepClock();
+    const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(k) });
     disk.mkdir(dir, 0o700);
     disk.settle();
@@ -60,7 +60,7 @@ it('is there whole or not at all', async () => {
       continue;
     }
     whole++;
-    const opened = open(disk, new StepClock(), { dir: path });
+    const opened = open(disk, new FakeClock(), { dir: path });
     compare(opened, leader.model, leader.random);
     opened.abandon();
   }

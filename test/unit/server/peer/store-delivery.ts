@@ -14,7 +14,8 @@ import type { StoreFiles } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { compare, drawOp, drive, ManualClock, Model, open, settle } from '../../store/revlog/harness.ts';
+import { compare, drawOp, drive, Model, open, settle } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 export const snapshotOf = (index: number, term = 2): Message => ({
   ...newMessage(MessageType.MsgSnap, 2n),
@@ -25,7 +26,7 @@ export const snapshotOf = (index: number, term = 2): Message => ({
 
 /** A store of some segments, in which rows were superseded. */
 export class Leader {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
   readonly model = new Model();
   readonly random: SeededRandom;
@@ -43,7 +44,7 @@ export class Leader {
       const op = drawOp(this.random, this.model, { keys: 100, valueBytes: 300 });
       this.model.apply(op);
       drive(this.backend, op, this.model.index);
-      if (i % 50 === 0) while (this.clock.turn(100));
+      if (i % 50 === 0) while (this.clock.step(100));
     }
   }
 
@@ -89,7 +90,7 @@ export interface Outcome {
 }
 
 export class Receiver {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
   readonly inbox: StoreInbox;
   freeBytes = 2 ** 40;
@@ -114,7 +115,7 @@ export class Receiver {
   /** Has disk and timers do what is due within a second. */
   async settle(): Promise<void> {
     for (let idle = 0; idle < 3;) {
-      idle = this.clock.turn(1000) ? 0 : idle + 1;
+      idle = this.clock.step(1000) ? 0 : idle + 1;
       for (let k = 0; k < 20; k++) await Promise.resolve();
     }
   }

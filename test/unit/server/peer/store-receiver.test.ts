@@ -82,7 +82,7 @@ describe('a store', () => {
     await r.settle();
     expect(held(r).length).toBeGreaterThan(0);
     // Nothing arrives any more, and nobody says that the connection is gone.
-    while (r.clock.turn());
+    while (r.clock.step());
     expect([r.clock.now, r.disk.list('snap'), held(r)]).toEqual([600_000, [], []]);
     expect(d.outcomes).toMatchObject([{ refusal: { kind: 'aborted' } }]);
   });
@@ -108,7 +108,7 @@ describe('a delivery', () => {
     const body = await leader.body();
     const r = new Receiver();
     const d = r.begin().send(body);
-    while (d.arrived === 0) r.clock.turn();
+    while (d.arrived === 0) r.clock.step();
     expect(r.inbox.held.isBusy).toBe(true);
     d.request.onAbort?.();
     const refused = r.begin().send(body);
@@ -240,7 +240,7 @@ it('a store with a damaged row is not used, and leaves nothing', async () => {
   await r.settle();
   expect(d.outcomes).toMatchObject([{ refusal: { kind: 'save', text: expect.stringContaining('checksum') } }]);
   // What had arrived before is kept for a while.
-  while (r.clock.turn());
+  while (r.clock.step());
   expect([r.disk.list('snap'), r.inbox.held]).toEqual([[], { format: 1, index: 6, isBusy: false, files: {} }]);
 });
 
@@ -253,7 +253,7 @@ it('nothing goes on after the end of the member', async () => {
   expect(d.outcomes).toMatchObject([{ refusal: { kind: 'aborted' } }]);
   const late = r.begin().send(body);
   await r.settle();
-  expect([late.outcomes.length, r.clock.turn()]).toEqual([1, false]);
+  expect([late.outcomes.length, r.clock.step()]).toEqual([1, false]);
 });
 
 describe('the index', () => {

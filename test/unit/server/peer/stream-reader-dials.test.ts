@@ -9,7 +9,7 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { encoderOf } from '../../../../src/server/peer/framing.ts';
 import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { StreamReader } from '../../../../src/server/peer/stream-reader.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 /** A request that this test answers. */
 class Dial extends EventEmitter {
@@ -38,7 +38,7 @@ class Dial extends EventEmitter {
 const url = 'http://b:1';
 /** Whether a dial connects at once. */
 let connects: boolean;
-let clock: ManualClock;
+let clock: FakeClock;
 let dials: Dial[];
 let told: string[];
 /** Errors that the log names. */
@@ -49,7 +49,7 @@ let refuses: Error | undefined;
 let reader: StreamReader;
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [dials, told, warnings, messages, received, refuses, connects] = [[], [], [], [], 0, undefined, true];
   const open = (to: string, options: Dial['options']): ClientRequest => {
     expect(to).toBe(url);
@@ -77,7 +77,7 @@ beforeEach(() => {
 
 const last = (): Dial => dials.at(-1) as Dial;
 const runTo = (ms: number): void => {
-  while (clock.turn(ms - clock.now));
+  while (clock.step(ms - clock.now));
   clock.now = ms;
 };
 const framed = (index: number): Uint8Array => {
@@ -231,7 +231,7 @@ describe('a stream that fell silent', () => {
     last().answer(200);
     expect([dials.map((d) => d.destroyed), told.at(-1)]).toEqual([[true, false], 'up']);
     reader.stop();
-    expect(clock.turn()).toBe(false);
+    expect(clock.step()).toBe(false);
   });
 
   it('is given up after a minute', () => {
@@ -244,7 +244,7 @@ describe('a stream that fell silent', () => {
 
   it('ends with the reader', () => {
     reader.stop();
-    expect([dials.map((d) => d.destroyed), clock.turn()]).toEqual([[true, true], false]);
+    expect([dials.map((d) => d.destroyed), clock.step()]).toEqual([[true, true], false]);
   });
 });
 
@@ -281,13 +281,13 @@ describe('a stop', () => {
     const stream = last().answer(200);
     reader.stop();
     stream.emit('aborted');
-    expect([last().destroyed, told, clock.turn(), dials.length]).toEqual([true, ['up'], false, 1]);
+    expect([last().destroyed, told, clock.step(), dials.length]).toEqual([true, ['up'], false, 1]);
   });
 
   it('ends the wait for the next dial', () => {
     last().emit('error', new Error('away'));
     reader.stop();
-    expect([clock.turn(), dials.length]).toEqual([false, 1]);
+    expect([clock.step(), dials.length]).toEqual([false, 1]);
     reader.start();
     expect(dials).toHaveLength(1);
   });
@@ -307,7 +307,7 @@ it('what looked after a stream that ended leaves the next one alone', () => {
 it('a stream that was silent while the process stood still is not kept beside another', () => {
   last().answer(200);
   clock.now = 7000;
-  clock.turn();
+  clock.step();
   expect([last().destroyed, told]).toEqual([true, ['up', ...lost('read stream Message: i/o timeout')]]);
 });
 

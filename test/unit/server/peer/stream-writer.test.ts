@@ -6,7 +6,7 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { decoderOf } from '../../../../src/server/peer/framing.ts';
 import { StreamWriter } from '../../../../src/server/peer/stream-writer.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 class Response {
   bufferedBytes = 0;
@@ -21,7 +21,7 @@ class Response {
   }
 }
 
-let clock: ManualClock;
+let clock: FakeClock;
 let told: string[];
 let sent: number[];
 let writer: StreamWriter;
@@ -29,7 +29,7 @@ let response: Response;
 const asHttp = (r: Response): HttpResponse => r as unknown as HttpResponse;
 
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   [told, sent] = [[], []];
   writer = new StreamWriter({
     kind: 'message',

@@ -5,7 +5,7 @@ import { Code } from '../../../../src/api/status.ts';
 import { callLog } from '../../../../src/server/proxy/call-log.ts';
 import type { HandledCall } from '../../../../src/wire/observer.ts';
 import { keptLog } from '../bootstrap/harness.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('a call is told when it begins and when it has ended, also to who counts calls', () => {
   const { log, lines } = keptLog();
@@ -16,7 +16,7 @@ it('a call is told when it begins and when it has ended, also to who counts call
     received: (bytes: number) => void counted.push(`received ${bytes}`),
     sent: (bytes: number) => void counted.push(`sent ${bytes}`),
   };
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000 });
   const observer = callLog({ method: () => inner }, log, clock);
   const call = { peer: { address: '10.0.0.1:5' } } as HandledCall;
   const range = observer.method(KV.range as never);
@@ -56,7 +56,7 @@ it.each([
 ] as const)('%s: codes %j', (level, codes) => {
   const { log, lines } = keptLog();
   const inner = { started() {}, handled() {}, received() {}, sent() {} };
-  const observer = callLog({ method: () => inner }, log, new TestClock()).method(KV.range as never);
+  const observer = callLog({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(KV.range as never);
   for (const code of codes) observer.handled({ peer: { address: '' } } as HandledCall, code, 0);
   expect(lines.map((l) => l.level)).toEqual(codes.map(() => level));
 });

@@ -5,10 +5,10 @@ import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { callAt, turns } from './fake-members.ts';
 
-let clock: TestClock;
+let clock: FakeClock;
 /** What the members are asked, in order. */
 let asked: unknown[];
 let stored: readonly object[];
@@ -16,7 +16,7 @@ let away: boolean;
 let watch: PassThrough;
 let cancelled: number;
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000 });
   [asked, stored, away, cancelled] = [[], [], false, 0];
 });
 

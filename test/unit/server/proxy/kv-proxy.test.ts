@@ -8,7 +8,7 @@ import type { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
 import { Upstream } from '../../../../src/server/proxy/upstream.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { type Answered, callAt, FakeMembers, turns } from './fake-members.ts';
 
 let members: FakeMembers;
@@ -16,7 +16,7 @@ let table: HandlerTable;
 let cache: RangeCache;
 let metrics: Pick<ProxyMetrics, 'cacheHits' | 'cacheMisses'>;
 beforeEach(() => {
-  const clock = new TestClock();
+  const clock = new FakeClock({ startMs: 1000 });
   members = new FakeMembers();
   table = new HandlerTable();
   cache = new RangeCache(new Gauge(), clock);

@@ -7,10 +7,10 @@ import { registerLeaseProxy } from '../../../../src/server/proxy/lease-proxy.ts'
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
 import { Upstream } from '../../../../src/server/proxy/upstream.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { callAt, ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
 
-const clock = new TestClock();
+const clock = new FakeClock({ startMs: 1000 });
 let members: FakeMembers;
 let table: HandlerTable;
 let cache: RangeCache;

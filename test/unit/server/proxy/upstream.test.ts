@@ -5,10 +5,10 @@ import { RangeResponse, SnapshotResponse } from '../../../../src/api/gen/etcdser
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import { statusOf, Upstream } from '../../../../src/server/proxy/upstream.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { callAt, ClientCall, FakeMembers } from './fake-members.ts';
 
-const clock = new TestClock();
+const clock = new FakeClock({ startMs: 1000 });
 let members: FakeMembers;
 let table: HandlerTable;
 const open = (raw: boolean): void => {

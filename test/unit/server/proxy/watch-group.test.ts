@@ -12,18 +12,18 @@ import {
   type WatchGroup,
   WatchHub,
 } from '../../../../src/server/proxy/watch-group.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { FakeMembers, type MemberStream, turns } from './fake-members.ts';
 
 const none = new Uint8Array(0);
 const key = Buffer.from('k');
-let clock: TestClock;
+let clock: FakeClock;
 let members: FakeMembers;
 let hub: WatchHub;
 let group: WatchGroup;
 let idle: number;
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000 });
   members = new FakeMembers();
   idle = 0;
   hub = new WatchHub({

@@ -11,17 +11,18 @@ import { Upstream } from '../../../../src/server/proxy/upstream.ts';
 import { EncodedBatch } from '../../../../src/server/proxy/watch-group.ts';
 import { WatchProxy } from '../../../../src/server/proxy/watch-proxy.ts';
 import { HandlerTable } from '../../../../src/wire/call.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { sleep } from '../../../support/wait.mjs';
 import { ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
 
-let clock: TestClock;
+let clock: FakeClock;
 let members: FakeMembers;
 let table: HandlerTable;
 let cache: RangeCache;
 let metrics: ProxyMetrics;
 const clients: ClientCall[] = [];
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000 });
   members = new FakeMembers();
   table = new HandlerTable();
   metrics = new ProxyMetrics({ ...processFigures, startSeconds: () => 0 });
@@ -155,7 +156,7 @@ describe('a new watch', () => {
     const away = { code: Code.Unavailable, message: 'away' };
     await a.ask({ createRequest: { key } });
     await members.calls.pop()?.refuse(away);
-    while (members.calls.length === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+    while (members.calls.length === 0) await sleep(20);
     expect(a.take()).toEqual([]);
     members.closed = true;
     await members.calls.pop()?.refuse(away);

@@ -4,7 +4,8 @@ import { Backup, type ChangesRequest, type ChangesResponse } from '../../../../s
 import { KV } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
-import { type Opened, Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { type Opened, Services } from './lone-member.ts';
 
 async function changesSince(services: Services, revision: number): Promise<Opened<ChangesRequest, ChangesResponse>> {
   const s = services.stream(Backup.changes);

@@ -5,7 +5,8 @@ import { Cluster, Election, KV, Lease, Lock, Maintenance } from '../../../../src
 import { errors } from '../../../../src/api/status.ts';
 import { emptyBytes, fromLatin1, latin1, utf8 } from '../../../../src/base/bytes.ts';
 import { checkedPeerUrls } from '../../../../src/server/services/cluster.ts';
-import { refusal, Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { refusal, Services } from './lone-member.ts';
 
 const key = utf8('k');
 const openEnd = new Uint8Array(1);

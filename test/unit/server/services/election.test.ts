@@ -3,7 +3,8 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Election, KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, type Status } from '../../../../src/api/status.ts';
 import { latin1, utf8, utf8Text } from '../../../../src/base/bytes.ts';
-import { noAuth, refusal, Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { noAuth, refusal, Services } from './lone-member.ts';
 
 const name = utf8('e');
 

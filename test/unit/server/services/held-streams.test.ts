@@ -3,7 +3,8 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { latin1, utf8 } from '../../../../src/base/bytes.ts';
-import { Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { Services } from './lone-member.ts';
 
 let held: (() => void)[];
 let holds: boolean;

@@ -5,7 +5,8 @@ import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import type { ApplyResult } from '../../../../src/api/proposal.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { latin1, utf8 } from '../../../../src/base/bytes.ts';
-import { refusal, Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { refusal, Services } from './lone-member.ts';
 
 const key = utf8('k');
 const put = { requestPut: { key, value: utf8('v') } };

@@ -3,7 +3,8 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Lock } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
 import { latin1, utf8 } from '../../../../src/base/bytes.ts';
-import { refusal, Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { refusal, Services } from './lone-member.ts';
 
 const name = utf8('l');
 

@@ -275,15 +275,6 @@ export class Opened<Req, Res> {
   }
 }
 
-/** Waits for something that comes about by itself. */
-export async function until(what: () => boolean, ms = 10_000): Promise<void> {
-  const end = Date.now() + ms;
-  while (!what()) {
-    if (Date.now() > end) throw new Error(`did not come about within ${ms} ms: ${what.toString()}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}
-
 /** The status that a promise is rejected with. */
 export async function refusal(promise: Promise<unknown>): Promise<Status> {
   try {

@@ -3,7 +3,8 @@ import { expect, it } from 'vitest';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { refusal, Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { refusal, Services } from './lone-member.ts';
 
 const gates = (on: boolean): Partial<ServerConfig> => ({ featureGates: new Map([['StopGRPCServiceOnDefrag', on]]), dataDir: 'd' }) as never;
 

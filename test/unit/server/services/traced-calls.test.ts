@@ -4,7 +4,8 @@ import { KV, Lease, Watch } from '../../../../src/api/gen/methods.ts';
 import type { CallSpan, Span } from '../../../../src/base/trace.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { Services } from './lone-member.ts';
 
 class Recorded implements CallSpan {
   readonly name: string;

@@ -11,7 +11,8 @@ import { RealClock } from '../../../../src/host/real-clock.ts';
 import { gatheringStreamsMax } from '../../../../src/server/services/gathered-events.ts';
 import { controlMessage, EventEncoder, longMessages } from '../../../../src/server/services/watch-encoder.ts';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
-import { Services, until } from './lone-member.ts';
+import { until } from '../../../support/wait.mjs';
+import { Services } from './lone-member.ts';
 
 const create = (key: string, more: object = {}) => ({ createRequest: { key: utf8(key), ...more } });
 const keysOf = (r: WatchResponse): string[] => r.events.map((e) => latin1(e.kv?.key ?? new Uint8Array(0)));

@@ -5,12 +5,13 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { completeIndex } from '../../../../src/server/start/complete-index.ts';
 import { CorruptError } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { kvBytes, ManualClock, open, settle } from '../../store/revlog/harness.ts';
+import { kvBytes, open, settle } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const key = (i: number): Buffer => Buffer.from(`key/${String(i).padStart(6, '0')}`);
 const valueBytes = 1000;
 
-async function put(clock: ManualClock, backend: LogBackend, from: number, to: number): Promise<void> {
+async function put(clock: FakeClock, backend: LogBackend, from: number, to: number): Promise<void> {
   for (let i = from; i < to; i++) {
     const kv = kvBytes(key(i), i + 2, Buffer.alloc(valueBytes, i), 0n);
     backend.append({ main: i + 2, sub: 0, tombstone: false, key: key(i), kv, lease: 0n });
@@ -23,8 +24,8 @@ async function put(clock: ManualClock, backend: LogBackend, from: number, to: nu
 type Change = (name: string, content: Buffer) => void;
 
 /** A received store: `indexed` rows are in its index, `rest` rows only in its log. */
-async function received(indexed: number, rest: number, change?: Change): Promise<{ clock: ManualClock; disk: MemoryDisk }> {
-  const clock = new ManualClock();
+async function received(indexed: number, rest: number, change?: Change): Promise<{ clock: FakeClock; disk: MemoryDisk }> {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   disk.mkdir('/received', 0o700);

@@ -11,9 +11,9 @@ import { CurrentStore, type StoreReaders } from '../../../../src/server/start/cu
 import type { Backend, BucketName } from '../../../../src/store/backend.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { clock, configOf } from '../bootstrap/harness.ts';
-import { until } from '../consensus/cluster.ts';
 import { sample, store as write, load } from '../offline/harness.ts';
 import { fileOf } from '../../store/bbolt/harness.ts';
+import { until } from '../../../support/wait.mjs';
 
 const snapDir = 'data/member/snap';
 const paths: DataPaths = { dataDir: 'data', memberDir: 'data/member', snapDir, backendDir: `${snapDir}/db`, walDir: 'data/member/wal' };

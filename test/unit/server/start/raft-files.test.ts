@@ -9,7 +9,7 @@ import { snapshotFiles } from '../../../../src/server/start/raft-files.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { clock } from '../bootstrap/harness.ts';
-import { until } from '../consensus/cluster.ts';
+import { until } from '../../../support/wait.mjs';
 
 const confState = { voters: [1n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { index: 5, term: 2, confState } };

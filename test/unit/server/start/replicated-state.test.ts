@@ -19,7 +19,7 @@ import type { Undo } from '../../../../src/server/start/undo.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { CorruptError } from '../../../../src/store/backend.ts';
 import { configOf } from '../bootstrap/harness.ts';
-import { ManualClock } from '../../store/revlog/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const undo: Undo = [];
 afterEach(async () => {
@@ -29,11 +29,11 @@ afterEach(async () => {
 interface Opened {
   readonly state: ReplicatedState;
   readonly backend: LogBackend;
-  readonly clock: ManualClock;
+  readonly clock: FakeClock;
 }
 
 function open(args: readonly string[] = [], fill: (backend: LogBackend) => void = () => undefined): Opened {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   const paths = dataPaths({ dataDir: 'data', walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);

@@ -9,7 +9,7 @@ import { Store } from '../../../../src/server/mvcc/store.ts';
 import { readTxn, writeTxn } from '../../../../src/server/txn/execute.ts';
 import { noPause, toEnd } from '../../../../src/server/txn/steps.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
-import { TestClock } from '../mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 type Op = Init<RequestOp>;
 
@@ -17,7 +17,7 @@ let store: Store;
 let backend: ModelBackend;
 beforeEach(() => {
   backend = new ModelBackend();
-  store = new Store({ backend, clock: new TestClock(), log: silentLog });
+  store = new Store({ backend, clock: new FakeClock({ startMs: 1000 }), log: silentLog });
   // Revisions 2, 3 and 4.
   for (const [key, value, lease] of [
     ['a', '1', 5n],

@@ -6,7 +6,7 @@ import type { Entry, HardState } from '../../../../src/raft/types.ts';
 import type { WAL } from '../../../../src/server/wal/wal.ts';
 import { type OpenedWal, type WalOptions } from '../../../../src/server/wal/wal.ts';
 import { SimDisk, type DiskFaults } from '../../../simulation/sim-disk.ts';
-import { StepClock } from '../../store/step-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 export const metadata = Buffer.from('0880808080808080801010ffffffffffffffff7f', 'hex');
 export const dir = '/data/member/wal';
@@ -14,7 +14,7 @@ export const noSnapshot = { index: 0, term: 0 };
 export const confState = { voters: [7n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 
 export interface Machine {
-  readonly clock: StepClock;
+  readonly clock: FakeClock;
   readonly disk: SimDisk;
   readonly fatal: DiskError[];
   readonly warnings: string[];
@@ -22,7 +22,7 @@ export interface Machine {
 }
 
 export function machine(setup: { seed?: number; segmentBytes?: number; faults?: Partial<DiskFaults> } = {}): Machine {
-  const clock = new StepClock();
+  const clock = new FakeClock();
   const disk = new SimDisk({
     clock,
     random: new SeededRandom(setup.seed ?? 1),

@@ -15,7 +15,7 @@ function killedAt(m: ReturnType<typeof machine>, k: number): boolean {
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 12 && !down; i++) {
       wal.save(entries(i, i, 1, 400), state(1, 0), true, () => {});
-      m.clock.drain();
+      m.clock.settle();
     }
   } catch (error) {
     if (!(error instanceof SimCrash)) throw error;
@@ -36,7 +36,7 @@ it('what a killed process left unsynced is durable once it has been read', () =>
     const second = WAL.open(m.options, noSnapshot);
     let synced = false;
     second.wal.save(entries(second.lastIndex + 1, second.lastIndex + 1), state(2, 0), true, () => (synced = true));
-    m.clock.drain();
+    m.clock.settle();
     expect(synced).toBe(true);
     m.disk.crash();
     expect(WAL.open(m.options, noSnapshot).lastIndex, `killed at operation ${k}`).toBe(second.lastIndex + 1);

@@ -6,7 +6,8 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { StoreClosedError, type VersionCursor } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { drawOp, drive, ManualClock, kvBytes, Model, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { drawOp, drive, kvBytes, Model, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -32,7 +33,7 @@ class WatchedDisk extends MemoryDisk {
 }
 
 it('segments that a reader held are left alone when the store is abandoned', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new WatchedDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { segmentBytes: 4096 });
@@ -69,7 +70,7 @@ it.each(['defragBeforeCopy', 'defragBeforeRename'])(
         else next(undefined);
       },
     });
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new MemoryDisk(clock);
     disk.mkdir('/data/snap', 0o700);
     const backend = open(disk, clock, { segmentBytes: 4096 });
@@ -100,7 +101,7 @@ function fill(backend: LogBackend, rows: number): void {
 it.each([false, true])(
   'whoever still reads a store that was replaced is told so, and the other one is left alone (index in memory: %s)',
   async (inMemory) => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new MemoryDisk(clock);
     disk.mkdir('/data/snap', 0o700);
     const old = open(disk, clock, { verify: false, cacheBytes: 64 * 4096 });
@@ -145,7 +146,7 @@ it.each([false, true])(
 it('no work begins on a store that was replaced in the middle of a compaction or a defragmentation', { timeout: 60_000 }, async () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = new SeededRandom(seed);
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     // Its threads and files refuse work once they are closed, as real ones do.
     const disk = new MemoryDisk(clock);
     disk.mkdir('/data/snap', 0o700);
@@ -174,7 +175,7 @@ it('no work begins on a store that was replaced in the middle of a compaction or
         for (const { key, main, sub } of kills.splice(0, 1 + (random.u32() % 10))) backend.kill(key, { main, sub });
         if (random.u32() % 3 === 0) backend.commit(() => undefined);
       }
-      const went = clock.turn();
+      const went = clock.step();
       for (let k = 0; k < 8; k++) await Promise.resolve();
       if (retired && !went) break;
     }

@@ -2,14 +2,15 @@
 import { expect, it } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const limit = 64 * 1024 * 1024;
 const key = Buffer.from('a');
 const valueBytes = 4 * 1024 * 1024;
 
-function start(): { clock: ManualClock; backend: ReturnType<typeof open>; put: () => void; letGo: () => void } {
-  const clock = new ManualClock();
+function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () => void; letGo: () => void } {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { segmentBytes: 1 << 28, cacheBytes: 8 << 20, checkpointBytes: 1 << 28, verify: false });

@@ -4,7 +4,8 @@ import { expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
-import { kvBytes, ManualClock, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 const dir = '/data/snap/db';
 const sizes = { segmentBytes: 4096, verify: false };
@@ -15,7 +16,7 @@ const content = (backend: Backend): string[] =>
 const segments = (disk: MemoryDisk): string[] => disk.list(dir).filter((name) => name.endsWith('.seg'));
 
 /** What the segments alone bring back, as after a crash that cost the index. */
-function fromSegments(disk: MemoryDisk, clock: ManualClock): string[] {
+function fromSegments(disk: MemoryDisk, clock: FakeClock): string[] {
   const copy = new MemoryDisk(clock);
   copy.mkdir(dir, 0o700);
   for (const name of segments(disk)) {
@@ -31,7 +32,7 @@ function fromSegments(disk: MemoryDisk, clock: ManualClock): string[] {
 }
 
 it('an image over several segments is whole at every moment of their rewrite', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, sizes);
@@ -58,7 +59,7 @@ it('an image over several segments is whole at every moment of their rewrite', a
     const expected = content(backend);
     // Promises in between may take a turn in which the clock has nothing to do.
     for (let quiet = 0; !until() && quiet < 3;) {
-      quiet = clock.turn() ? 0 : quiet + 1;
+      quiet = clock.step() ? 0 : quiet + 1;
       for (let k = 0; k < 8; k++) await Promise.resolve();
       const now = segments(disk).join(' ');
       if (now === names) continue;

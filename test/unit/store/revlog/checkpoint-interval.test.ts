@@ -1,10 +1,11 @@
 // The larger the index, the less often it is written: writes at random change most of its pages each time.
 import { expect, it } from 'vitest';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { kvBytes, ManualClock, open, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, turns } from './harness.ts';
 
 it('a large index is written about as much as the log, not many times as much', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const options = { verify: false, segmentBytes: 1 << 20, cacheBytes: 16 << 20, checkpointBytes: 256 * 1024 };
@@ -40,7 +41,7 @@ it('a large index is written about as much as the log, not many times as much', 
 });
 
 it('the index is written once the log hardly grows, so that a start after a crash has nothing to replay', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { verify: false, segmentBytes: 64 << 20, cacheBytes: 16 << 20, checkpointBytes: 24 << 20 });
@@ -57,7 +58,7 @@ it('the index is written once the log hardly grows, so that a start after a cras
       backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(1000), 0n), lease: 0n });
       backend.setConsistentIndex(main, 1);
     }
-    while (clock.now < second * 1000) if (!clock.turn(second * 1000 - clock.now)) clock.now = second * 1000;
+    while (clock.now < second * 1000) if (!clock.step(second * 1000 - clock.now)) clock.now = second * 1000;
     await turns(clock, 0);
   }
   expect(written).toEqual([4]);

@@ -7,13 +7,14 @@ import { PageStore } from '../../../../src/store/index/page-store.ts';
 import { CheckpointWriter, loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
 import { RowDirectory } from '../../../../src/store/revlog/log-file.ts';
 import { FaultyDisk, type FaultyOp } from '../../../support/faulty-disk.ts';
-import { ManualClock, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { turns } from './harness.ts';
 
 const dir = '/db';
 const pagesName = 'index-00000001.pages';
 
 class Fixture {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
   readonly store: PageStore;
   readonly index: KeyIndex;

@@ -3,7 +3,8 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { DiskOp, DiskThread } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { ManualClock, kvBytes, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 const dir = '/data/snap/db';
 const megabyte = 1 << 20;
@@ -39,14 +40,14 @@ class HeldDisk extends MemoryDisk {
   }
 }
 
-let clock: ManualClock;
+let clock: FakeClock;
 let disk: HeldDisk;
 let backend: LogBackend;
 let main: number;
 
 /** What happens without time passing. */
 async function now(): Promise<void> {
-  for (let i = 0; i < 50 && clock.turn(0); i++) for (let k = 0; k < 8; k++) await Promise.resolve();
+  for (let i = 0; i < 50 && clock.step(0); i++) for (let k = 0; k < 8; k++) await Promise.resolve();
 }
 function append(bytes: number): void {
   const key = Buffer.from(`key${++main}`);
@@ -59,7 +60,7 @@ function entry(bytes: number): void {
 const committed = (): Promise<void> => settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
 
 beforeEach(async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   disk = new HeldDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   backend = open(disk, clock, { segmentBytes: 64 * megabyte, cacheBytes: 64 * megabyte, checkpointBytes: 256 * megabyte, verify: false });
@@ -81,7 +82,7 @@ describe('a commit', () => {
     entry(10);
     await now();
     expect(backend.durableIndex).toBe(main - 1);
-    clock.turn(100);
+    clock.step(100);
     await now();
     expect([backend.durableIndex, clock.now]).toEqual([main, start + 100]);
     backend.abandon();

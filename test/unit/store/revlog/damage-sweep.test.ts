@@ -6,7 +6,8 @@ import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { isRow, recordType, rowMain } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { UnplacedDead } from '../../../../src/store/revlog/unplaced-dead.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };
@@ -30,7 +31,7 @@ interface Place {
 
 /** A store of one segment with rows, in which changes of users, kills and commits follow some rows. */
 class Store {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
 
   constructor(files: ReadonlyMap<string, Buffer> = new Map()) {

@@ -4,7 +4,8 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { CorruptError } from '../../../../src/store/backend.ts';
 import { isRow, rowMain } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { ManualClock, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, tombstoneBytes } from './harness.ts';
 
 const dir = '/data/snap/db';
 const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };
@@ -15,7 +16,7 @@ const putBytes = 64;
 
 /** Has the keys 10 to 59, each written at its own number. Revision 40 deletes key 20 instead. */
 class Store {
-  readonly clock = new ManualClock();
+  readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
   backend: LogBackend;
 

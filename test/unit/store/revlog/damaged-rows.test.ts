@@ -5,18 +5,19 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { CorruptError, type RowScan, type Version } from '../../../../src/store/backend.ts';
 import { keyValueFields, recordHeader, rowValue } from '../../../../src/store/revlog/format.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 const last = 600;
 
 /** Rows of many sizes, some larger than what is read at once, over several segments. */
 async function make(): Promise<{
-  clock: ManualClock;
+  clock: FakeClock;
   disk: FaultyDisk;
   places: Map<number, { path: string; offset: number; size: number }>;
 }> {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { segmentBytes: 400_000 });
@@ -274,8 +275,8 @@ describe('a damaged place that held other things than rows', () => {
   const options = { verify: false, segmentBytes: 1 << 20 };
 
   /** @returns the log's only segment, and where a text lies in it */
-  async function with100Leases(): Promise<{ clock: ManualClock; disk: MemoryDisk; path: string; find: (text: string) => number }> {
-    const clock = new ManualClock();
+  async function with100Leases(): Promise<{ clock: FakeClock; disk: MemoryDisk; path: string; find: (text: string) => number }> {
+    const clock = new FakeClock();
     const disk = new FaultyDisk(clock);
     disk.mkdir('/data/snap', 0o700);
     const backend = open(disk, clock, options);

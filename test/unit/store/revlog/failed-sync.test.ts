@@ -5,7 +5,8 @@ import type { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { failedSyncSeen } from '../../../../src/store/failed-sync.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
-import { ManualClock, Model, type Op, compare, drawOp, drive, open, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { Model, type Op, compare, drawOp, drive, open, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -13,7 +14,7 @@ it('after a failed sync the next start writes anew what the disk may lack', { ti
   let ended = 0;
   let refused = 0;
   for (let seed = 1; seed <= 25; seed++) {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(seed) });
     disk.mkdir(dir, 0o700);
     disk.settle();

@@ -1,5 +1,5 @@
 // A model of the backend (plain maps) and random scripts that drive both.
-import type { Clock, Timer } from '../../../../src/base/clock.ts';
+import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { Log } from '../../../../src/base/log.ts';
 import type { Disk } from '../../../../src/base/disk.ts';
@@ -10,61 +10,10 @@ import { VersionList } from '../../../../src/store/version-list.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { type SegmentHelper, SegmentReading } from '../../../../src/store/revlog/segment-rows.ts';
 import type { LogBackend, LogBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
-
-/** Time that passes when told. */
-export class ManualClock implements Clock {
-  now = 0;
-  #timers: { at: number; order: number; fn: () => void }[] = [];
-  #deferred: (() => void)[] = [];
-  #order = 0;
-
-  mono(): number {
-    return this.now;
-  }
-  wall(): number {
-    return this.now;
-  }
-  after(ms: number, fn: () => void): Timer {
-    const t = { at: this.now + ms, order: this.#order++, fn };
-    this.#timers.push(t);
-    return { cancel: () => (this.#timers = this.#timers.filter((x) => x !== t)) };
-  }
-  every(ms: number, fn: () => void): Timer {
-    let current: Timer;
-    const again = (): void => {
-      current = this.after(ms, again);
-      fn();
-    };
-    current = this.after(ms, again);
-    return { cancel: () => current.cancel() };
-  }
-  defer(fn: () => void): void {
-    this.#deferred.push(fn);
-  }
-  /** One turn: what was deferred, or the next timer. False when nothing is left to do within `withinMs`. */
-  turn(withinMs = Infinity): boolean {
-    if (this.#deferred.length > 0) {
-      const list = this.#deferred;
-      this.#deferred = [];
-      for (const fn of list) fn();
-      return true;
-    }
-    this.#timers.sort((a, b) => a.at - b.at || a.order - b.order);
-    const t = this.#timers[0];
-    if (t === undefined || t.at > this.now + withinMs) return false;
-    this.#timers.shift();
-    this.now = Math.max(this.now, t.at);
-    t.fn();
-    return true;
-  }
-  clear(): void {
-    this.#timers = [];
-    this.#deferred = [];
-  }
-}
+import { type FakeClock } from '../../../support/fake-clock.ts';
 
 /** Turns the clock, with promises in between, until the promise is settled. */
-export async function settle<T>(clock: ManualClock, promise: Promise<T>): Promise<T> {
+export async function settle<T>(clock: FakeClock, promise: Promise<T>): Promise<T> {
   let state: 'open' | 'done' = 'open';
   const mark = promise.then(
     () => (state = 'done'),
@@ -72,7 +21,7 @@ export async function settle<T>(clock: ManualClock, promise: Promise<T>): Promis
   );
   for (let i = 0; state === 'open'; i++) {
     if (i > 200_000) throw new Error('does not settle');
-    clock.turn();
+    clock.step();
     for (let k = 0; k < 8; k++) await Promise.resolve();
   }
   await mark;
@@ -80,9 +29,9 @@ export async function settle<T>(clock: ManualClock, promise: Promise<T>): Promis
 }
 
 /** Turns the clock for so many turns, with promises in between. */
-export async function turns(clock: ManualClock, n: number): Promise<void> {
+export async function turns(clock: FakeClock, n: number): Promise<void> {
   for (let i = 0; i < n; i++) {
-    if (!clock.turn()) return;
+    if (!clock.step()) return;
     for (let k = 0; k < 8; k++) await Promise.resolve();
   }
 }

@@ -4,7 +4,8 @@ import type { DiskError, DiskThread } from '../../../../src/base/disk.ts';
 import type { Log } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { FaultyDisk, type FaultyOp } from '../../../support/faulty-disk.ts';
-import { ManualClock, Model, type Op, compare, drawOp, drive, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { Model, type Op, compare, drawOp, drive, kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -16,7 +17,7 @@ interface Run {
 /** Random changes with commits, compactions and a defragmentation, while the disk fails where `fault` says, and after it has come round. */
 async function run(seed: number, code: string, hits: (op: FaultyOp, path: string, isNew: () => boolean) => boolean): Promise<Run> {
   const random = new SeededRandom(seed);
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const warnings: string[] = [];
@@ -123,7 +124,7 @@ describe('the member goes on', () => {
 });
 
 it('a rewritten file that has its name, and a folder that cannot be synced, is removed again before anything else dies', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);
@@ -160,7 +161,7 @@ it('a rewritten file that has its name, and a folder that cannot be synced, is r
 });
 
 it('a disk that is nearly full gets its space back, a segment at a time, the emptiest first', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const segmentBytes = 16 * 1024;
@@ -204,24 +205,24 @@ it('a disk that is nearly full gets its space back, a segment at a time, the emp
 
 it('a store that nobody writes to comes to rest, whatever the image of its small buckets measures', async () => {
   for (const count of [60, 110, 120, 121]) {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new FaultyDisk(clock);
     disk.mkdir('/data/snap', 0o700);
     const backend = open(disk, clock, { segmentBytes: 4096 });
     for (let i = 0; i < count; i++) backend.put('lease', Buffer.from(`k${i}`), Buffer.alloc(3800));
     backend.setConsistentIndex(1, 1);
     await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
-    for (let i = 0; i < 2000 && clock.turn(60_000); i++) for (let k = 0; k < 8; k++) await Promise.resolve();
-    expect(clock.turn(60_000), `${count} entries, ${backend.stats.segments} segments`).toBe(false);
+    for (let i = 0; i < 2000 && clock.step(60_000); i++) for (let k = 0; k < 8; k++) await Promise.resolve();
+    expect(clock.step(60_000), `${count} entries, ${backend.stats.segments} segments`).toBe(false);
     backend.abandon();
   }
 });
 
 /** Its background thread takes its time, as large files do. */
 class SlowDisk extends FaultyDisk {
-  readonly #time: ManualClock;
+  readonly #time: FakeClock;
 
-  constructor(clock: ManualClock) {
+  constructor(clock: FakeClock) {
     super(clock);
     this.#time = clock;
   }
@@ -240,7 +241,7 @@ class SlowDisk extends FaultyDisk {
 }
 
 it('a store that is closed while its index cannot be written does not wait for ever', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new SlowDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);

@@ -4,7 +4,8 @@ import { CorruptError } from '../../../../src/store/backend.ts';
 import type { IndexLostError } from '../../../../src/store/index/page-format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { kvBytes, ManualClock, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 const dir = '/data/snap/db';
 const key = (i: number): Buffer => Buffer.from(`key/${String(i).padStart(6, '0')}`);
@@ -17,8 +18,8 @@ function put(backend: LogBackend, i: number, main: number): void {
 async function opened(
   keys: number,
   cacheBytes = 64 * 4096,
-): Promise<{ clock: ManualClock; disk: FaultyDisk; backend: LogBackend; lost: IndexLostError[] }> {
-  const clock = new ManualClock();
+): Promise<{ clock: FakeClock; disk: FaultyDisk; backend: LogBackend; lost: IndexLostError[] }> {
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const sizes = { segmentBytes: 1 << 20, checkpointBytes: 1 << 20, verify: false };
@@ -27,7 +28,7 @@ async function opened(
     put(first, i, i + 2);
     if (i % 1000 === 999) {
       first.setConsistentIndex(i, 1);
-      while (clock.turn(0));
+      while (clock.step(0));
     }
   }
   first.setConsistentIndex(keys, 1);
@@ -105,7 +106,7 @@ describe('an index that cannot be read any more', () => {
     };
     expect(write).toThrow('the next start');
     expect(lost).toHaveLength(1);
-    for (let i = 0; i < 50; i++) clock.turn();
+    for (let i = 0; i < 50; i++) clock.step();
     const closed = backend.close();
     await settle(clock, closed);
     clock.clear();

@@ -4,14 +4,15 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { LogFile } from '../../../../src/store/revlog/log-file.ts';
 import { directoriesMax } from '../../../../src/store/revlog/log-store.ts';
-import { ManualClock, Model, type Op, compare, drive, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { Model, type Op, compare, drive, kvBytes, open, settle, turns } from './harness.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
 it('also of those that it has written or rewritten itself', async () => {
   const finished = vi.spyOn(LogFile.prototype, 'finished');
   const files = (): LogFile[] => finished.mock.contexts as LogFile[];
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const model = new Model();

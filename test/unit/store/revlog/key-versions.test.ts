@@ -9,13 +9,14 @@ import { keyValueFields } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, type LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
-import { ManualClock, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 /** Next to nothing stays in memory, so that a row that is looked at is read from its file. */
 const cold: Partial<BackendOptions> = { segmentBytes: 60_000, cacheBytes: 64 * 1024, checkpointBytes: 100_000 };
 
-function newDisk(clock: ManualClock): FaultyDisk {
+function newDisk(clock: FakeClock): FaultyDisk {
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   return disk;
@@ -26,11 +27,11 @@ const keyOf = (n: number): Buffer => Buffer.from(n % 11 === 0 ? `long/${'x'.repe
 /** A store whose keys are written, deleted and compacted at random, beside what each of them must say. */
 class Writer {
   readonly counts = new Map<number, { version: number; createRevision: number }>();
-  readonly clock: ManualClock;
+  readonly clock: FakeClock;
   store!: Store;
   backend!: LogBackend;
 
-  constructor(clock: ManualClock) {
+  constructor(clock: FakeClock) {
     this.clock = clock;
   }
 
@@ -76,7 +77,7 @@ class Writer {
 }
 
 it('is read as a stored index has it', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = newDisk(clock);
   disk.mkdir(dir, 0o700);
   for (const [path, content] of filesOf('index-4-versions')) {
@@ -102,7 +103,7 @@ it('is read as a stored index has it', () => {
 
 describe('how often a key was written', () => {
   it.each([1, 2, 3, 4, 5, 6])('is in the index after writes, compactions, restarts and the loss of the index, seed %d', async (seed) => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = newDisk(clock);
     const random = new SeededRandom(seed);
     const writer = new Writer(clock);
@@ -138,7 +139,7 @@ describe('how often a key was written', () => {
   });
 
   it.each([true, false])('is taken over by a store that is built from rows, in slices: %s', async (inSlices) => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = newDisk(clock);
     const random = new SeededRandom(7);
     const writer = new Writer(clock);

@@ -3,7 +3,8 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
-import { compare, drawOp, drive, ManualClock, Model, open, turns, type Op } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { compare, drawOp, drive, Model, open, turns, type Op } from './harness.ts';
 
 const sizes = { segmentBytes: 6 * 1024, checkpointBytes: 5 * 1024, batchOps: 25, verify: false };
 
@@ -19,7 +20,7 @@ function script(length: number): Op[] {
 
 /** @returns whether the script came to its end before operation `killAt`. */
 async function run(ops: readonly Op[], killAt: number): Promise<boolean> {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new SimDisk({ clock, random: new SeededRandom(killAt), faults: { crashKeeps: 'nothing' } });
   disk.mkdir('/data/snap', 0o700);
   disk.settle();

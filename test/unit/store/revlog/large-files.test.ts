@@ -4,7 +4,8 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { bitmapBits } from '../../../../src/store/index/page-format.ts';
 import type { LogFile } from '../../../../src/store/revlog/log-file.ts';
-import { compare, drive, kvBytes, ManualClock, Model, type Op, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { compare, drive, kvBytes, Model, type Op, open, settle, turns } from './harness.ts';
 import { MadeLog, type Row } from './made-log.ts';
 
 /** Bytes of a file whose dead rows are marked in one page: a bit for each 32. */
@@ -75,7 +76,7 @@ describe('dead rows of a large file', () => {
 });
 
 it('a store of large segments stays what it is while they are rewritten, and after each kind of start', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const sizes = { segmentBytes: 3 << 20, cacheBytes: 16 << 20, checkpointBytes: 1 << 20, verify: false };

@@ -2,12 +2,13 @@
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
-import { ManualClock, kvBytes, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 const dir = '/data/snap/db';
 
 it('an index of another layout is built again from the log', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);

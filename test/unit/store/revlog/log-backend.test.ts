@@ -13,23 +13,11 @@ import { SnapshotExpiredError } from '../../../../src/store/revlog/log-scan.ts';
 import { BackendFormatError } from '../../../../src/store/revlog/log-backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
-import {
-  gatherAll,
-  ManualClock,
-  Model,
-  compare,
-  drawOp,
-  drive,
-  kvBytes,
-  open,
-  settle,
-  smallOptions,
-  tombstoneBytes,
-  turns,
-} from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { gatherAll, Model, compare, drawOp, drive, kvBytes, open, settle, smallOptions, tombstoneBytes, turns } from './harness.ts';
 
-function start(options?: Parameters<typeof open>[2]): { clock: ManualClock; disk: MemoryDisk; backend: LogBackend } {
-  const clock = new ManualClock();
+function start(options?: Parameters<typeof open>[2]): { clock: FakeClock; disk: MemoryDisk; backend: LogBackend } {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   return { clock, disk, backend: open(disk, clock, options) };
@@ -58,7 +46,7 @@ describe('small buckets', () => {
     }
     const segments = (): string[] => disk.list('/data/snap/db').filter((n) => n.endsWith('.seg'));
     let steps = 0;
-    while (clock.turn()) {
+    while (clock.step()) {
       for (let k = 0; k < 8; k++) await Promise.resolve();
       // It comes to an end.
       expect(++steps).toBeLessThan(2_000);
@@ -101,16 +89,16 @@ describe('commits', () => {
     put(backend, 'a', 2);
     backend.setConsistentIndex(7, 3);
     expect(backend.durableIndex).toBe(0);
-    while (clock.turn(50));
+    while (clock.step(50));
     expect(backend.durableIndex).toBe(0);
-    while (clock.turn(100));
+    while (clock.step(100));
     expect(backend.durableIndex).toBe(7);
     for (let i = 0; i < smallOptions.batchOps; i++) {
       put(backend, 'a', 3 + i);
       backend.setConsistentIndex(8 + i, 3);
     }
     const before = clock.now;
-    while (clock.turn(0));
+    while (clock.step(0));
     expect(clock.now).toBe(before);
     expect(backend.durableIndex).toBe(57);
     await settle(clock, backend.close());
@@ -121,7 +109,7 @@ describe('commits', () => {
     await settle(clock, new Promise<void>((r) => backend.commit(r)));
     let done = false;
     backend.commit(() => (done = true));
-    while (clock.turn(0));
+    while (clock.step(0));
     expect(done).toBe(true);
     await settle(clock, backend.close());
   });
@@ -147,7 +135,7 @@ describe('commits', () => {
 
 describe('errors', () => {
   it('a failed sync stops the backend and is told once', async () => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(1) });
     disk.mkdir('/data/snap', 0o700);
     const errors: DiskError[] = [];
@@ -188,7 +176,7 @@ describe('errors', () => {
   ])('ranges are gathered %s', async (_, assembly) => {
     vi.stubGlobal('WebAssembly', assembly);
     try {
-      const clock = new ManualClock();
+      const clock = new FakeClock();
       const disk = new SimDisk({ clock, random: new SeededRandom(1) });
       disk.mkdir('/data/snap', 0o700);
       disk.settle();
@@ -208,7 +196,7 @@ describe('errors', () => {
   });
 
   it('a row that was damaged on disk is never returned', async () => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(1) });
     disk.mkdir('/data/snap', 0o700);
     disk.settle();
@@ -231,7 +219,7 @@ describe('errors', () => {
   });
 
   it('something else at the path is refused', () => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new MemoryDisk(clock);
     disk.mkdir('/data/snap', 0o700);
     disk.open('/data/snap/db', { write: true, create: true }).write(Buffer.from('bbolt'), 0);
@@ -322,7 +310,7 @@ describe('readers', () => {
   });
 
   it('a bad index page met while serving is rebuilt, and said so', async () => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(1) });
     disk.mkdir('/data/snap', 0o700);
     const random = new SeededRandom(9);

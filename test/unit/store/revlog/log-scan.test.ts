@@ -5,7 +5,8 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { CorruptError, type ScanOptions } from '../../../../src/store/backend.ts';
 import { LogScan, SnapshotExpiredError } from '../../../../src/store/revlog/log-scan.ts';
 import type { LogFile } from '../../../../src/store/revlog/log-file.ts';
-import { kvBytes, ManualClock, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 import { type MadeLog, makeLog, type Row } from './made-log.ts';
 
 type Options = ScanOptions & { readonly lent?: boolean };
@@ -136,7 +137,7 @@ describe('a damaged row', () => {
 });
 
 it('takes pauses between very many removed rows, if it is told to, and misses none of the others', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);
@@ -162,7 +163,7 @@ it.each([
   ['in sequence', 16],
   ['between others', 2],
 ])('takes pauses between a few large removed rows %s', async (_, keptEvery) => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);

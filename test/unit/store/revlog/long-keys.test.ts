@@ -8,12 +8,13 @@ import { keyValueFields } from '../../../../src/store/revlog/format.ts';
 import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
-import { ManualClock, Model, compare, drive, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { Model, compare, drive, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
 import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
 
-function placeStored(clock: ManualClock, layout: 3 | 4 | 5 | 6 = 3): MemoryDisk {
+function placeStored(clock: FakeClock, layout: 3 | 4 | 5 | 6 = 3): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
   for (const [path, content] of filesOf(`index-${layout}-long-keys`)) {
@@ -58,7 +59,7 @@ const log: Log = {
 };
 
 it.each([4, 6] as const)('a store of index layout %d is opened as it is', (layout) => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = placeStored(clock, layout);
   expect(mark(disk)).toBe(`TSINDEX${layout}`);
   const runs = loadCheckpoint(disk, dir).loaded?.state.roots.runs;
@@ -72,7 +73,7 @@ it.each([4, 6] as const)('a store of index layout %d is opened as it is', (layou
 });
 
 it('a store of index layout 5 gets a new index', () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = placeStored(clock, 5);
   expect(loadCheckpoint(disk, dir).why).toBe('the index checkpoint is of another layout');
   const backend = open(disk, clock);
@@ -84,7 +85,7 @@ it('a store of index layout 5 gets a new index', () => {
 
 describe('a store of index layout 3 with long keys', () => {
   it('is opened as it is, and keeps its layout until a long key is written', async () => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = placeStored(clock);
     expect(mark(disk)).toBe('TSINDEX3');
     let backend = open(disk, clock, { log });
@@ -105,7 +106,7 @@ describe('a store of index layout 3 with long keys', () => {
 
   it.each([1, 2, 3, 4])('goes on being written, compacted and opened again, seed %d', async (seed) => {
     const random = new SeededRandom(seed);
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = placeStored(clock);
     let backend = open(disk, clock, { log });
     const model = modelOf(backend);

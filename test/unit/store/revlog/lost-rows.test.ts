@@ -5,7 +5,8 @@ import { recordHeader, recordType } from '../../../../src/store/revlog/format.ts
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { repairStored } from '../../../../src/store/revlog/row-repair.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 const path = `${dir}/000000001-000000001-0000.seg`;
@@ -13,7 +14,7 @@ const last = 300;
 const sector = 4096;
 const sizes = { segmentBytes: 1 << 20 };
 
-let clock: ManualClock;
+let clock: FakeClock;
 let disk: FaultyDisk;
 let other: LogBackend;
 
@@ -80,15 +81,15 @@ function repairAll(backend: LogBackend): number[] {
       for (const error of met.revision === undefined ? (backend.lostRows(met) ?? []) : [met]) {
         const { main = 0 } = error.revision ?? {};
         backend.repairRow(error, other.rowCopy({ main, sub: 0 }) as Uint8Array, (result) => result === 'repaired' && repaired.add(main));
-        while (clock.turn(0));
+        while (clock.step(0));
       }
-    while (clock.turn(0));
+    while (clock.step(0));
   }
   throw new Error('the damage stays');
 }
 
 beforeEach(async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   disk = new FaultyDisk(clock);
   const healthy = new FaultyDisk(clock);
   await fill(disk);

@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { kvBytes, ManualClock, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 function put(backend: LogBackend, name: string, main: number, sub = 0): void {
   const key = Buffer.from(name);
@@ -21,8 +22,8 @@ function rows(backend: LogBackend): string[] {
   return out;
 }
 
-function started(): { clock: ManualClock; disk: MemoryDisk; backend: LogBackend } {
-  const clock = new ManualClock();
+function started(): { clock: FakeClock; disk: MemoryDisk; backend: LogBackend } {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);
@@ -42,7 +43,7 @@ it('is committed when it is whole, with all who waited', async () => {
       resolve();
     });
   });
-  for (let i = 0; i < 50; i++) clock.turn();
+  for (let i = 0; i < 50; i++) clock.step();
   expect(durable).toBe(-1);
   expect(rows(backend)).toEqual(['2.0']);
   put(backend, 'c', 3, 1);

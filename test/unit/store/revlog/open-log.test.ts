@@ -11,7 +11,8 @@ import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.
 import { silentLog } from '../../../../src/base/log.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 type Files = Map<string, Buffer>;
@@ -45,8 +46,8 @@ const append = (backend: ReturnType<typeof open>, main: number): void => {
   backend.setConsistentIndex(main, 1);
 };
 
-async function written(rows: number): Promise<{ clock: ManualClock; disk: MemoryDisk }> {
-  const clock = new ManualClock();
+async function written(rows: number): Promise<{ clock: FakeClock; disk: MemoryDisk }> {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { segmentBytes: 8192 });
@@ -58,7 +59,7 @@ async function written(rows: number): Promise<{ clock: ManualClock; disk: Memory
   return { clock, disk };
 }
 
-async function built(clock: ManualClock): Promise<MemoryDisk> {
+async function built(clock: FakeClock): Promise<MemoryDisk> {
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const builder = buildBackend({ disk, dir, clock, log: silentLog, ...defaultBackendOptions });
@@ -120,7 +121,7 @@ describe('a store of a later format', () => {
 
 describe('a store that was just built', () => {
   it('is refused with any bit of its header or of a row flipped, and keeps its bytes, with and without its index', async () => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = await built(clock);
     const whole = filesOf(disk);
     const name = [...whole.keys()].find((n) => n.endsWith('.seg')) as string;
@@ -146,7 +147,7 @@ describe('a store that was just built', () => {
 });
 
 it('a segment whose only commit was lost is set aside with its rows, twice too', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new SimDisk({ clock, random: new SeededRandom(1) });
   disk.mkdir('/data/snap', 0o700);
   for (const aside of [1, 2]) {
@@ -174,7 +175,7 @@ it('a segment whose only commit was lost is set aside with its rows, twice too',
 });
 
 it('leftovers that the disk does not remove keep no store from opening, and go later', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   let backend = open(disk, clock);

@@ -3,14 +3,15 @@ import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock, Model, compare, drive, kvBytes, open, settle, tombstoneBytes, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { Model, compare, drive, kvBytes, open, settle, tombstoneBytes, turns } from './harness.ts';
 import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
 const victims = ['gone', 'gone/with-a-lease', 'gone/twice', 'back'].map((k) => Buffer.from(k));
 
 it('rows that outlive their tombstones do not come back, and do not keep the store from opening', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const model = new Model();
@@ -57,7 +58,7 @@ it('rows that outlive their tombstones do not come back, and do not keep the sto
 });
 
 it('a new index is whole although the disk refused a page, and after a start that was killed', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const options = { cacheBytes: 64 * 4096, segmentBytes: 200 * 1024, checkpointBytes: 1 << 20 };

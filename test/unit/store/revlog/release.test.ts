@@ -2,13 +2,14 @@
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { kvBytes, ManualClock, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 const rows = 30_000;
 const keyOf = (main: number): Buffer => Buffer.from(`key ${(main * 7919) % rows}`);
 
-function start(): { clock: ManualClock; disk: MemoryDisk; backend: LogBackend } {
-  const clock = new ManualClock();
+function start(): { clock: FakeClock; disk: MemoryDisk; backend: LogBackend } {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const sizes = { segmentBytes: 1 << 24, cacheBytes: 1 << 26, checkpointBytes: 1 << 26 };

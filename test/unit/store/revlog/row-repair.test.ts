@@ -6,14 +6,15 @@ import { recordHeader } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import type { RepairResult } from '../../../../src/store/revlog/row-repair.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 const last = 300;
 const page = 4096;
 const keyOf = (main: number): Buffer => Buffer.from(`key/${main}`);
 
-let clock: ManualClock;
+let clock: FakeClock;
 let disk: FaultyDisk;
 /** Opened without damage: the other member. */
 let other: LogBackend;
@@ -78,13 +79,13 @@ function readError(backend: LogBackend, main: number): CorruptError | undefined 
 function repair(backend: LogBackend, error: CorruptError, copy: Uint8Array): RepairResult | undefined {
   let result: RepairResult | undefined;
   backend.repairRow(error, copy, (r) => (result = r));
-  while (result === undefined && clock.turn(0));
+  while (result === undefined && clock.step(0));
   return result;
 }
 
 describe.each([false, true])('with segments written anew: %s', (defragmented) => {
   beforeEach(async () => {
-    clock = new ManualClock();
+    clock = new FakeClock();
     disk = new FaultyDisk(clock);
     const healthy = new FaultyDisk(clock);
     await fill(disk, defragmented);
@@ -126,7 +127,7 @@ it.each([
 ])(
   'a bad sector of %s segment is written as a whole, and its other rows stay damaged until they are repaired, too',
   async (_, segmentBytes) => {
-    clock = new ManualClock();
+    clock = new FakeClock();
     disk = new FaultyDisk(clock);
     const healthy = new FaultyDisk(clock);
     await fill(disk, false, segmentBytes);
@@ -162,7 +163,7 @@ it.each([
 );
 
 it('a store that has no such file any more, or is closed, takes no copy', async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   disk = new FaultyDisk(clock);
   await fill(disk, false);
   const backend = open(disk, clock);
@@ -175,7 +176,7 @@ it('a store that has no such file any more, or is closed, takes no copy', async 
 });
 
 it('a disk that refuses to open the file ends nothing: the row is repaired later', async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   disk = new FaultyDisk(clock);
   await fill(disk, false);
   const { path, offset } = placeOf(20);

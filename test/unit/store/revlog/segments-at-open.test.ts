@@ -10,10 +10,11 @@ import {
   type SegmentHeader,
 } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { ManualClock, kvBytes, open, settle } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle } from './harness.ts';
 
 const dir = '/data/snap/db';
-let clock: ManualClock;
+let clock: FakeClock;
 let disk: MemoryDisk;
 let warnings: string[];
 const log: Log = { ...silentLog, warn: (message) => void warnings.push(message) };
@@ -43,7 +44,7 @@ function patch(name: string, write: (b: Buffer) => Buffer | undefined): void {
 }
 
 beforeEach(async () => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   warnings = [];

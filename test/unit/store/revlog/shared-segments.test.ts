@@ -4,26 +4,15 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
-import {
-  ManualClock,
-  Model,
-  compare,
-  drive,
-  kvBytes,
-  open,
-  segmentHelper,
-  settle,
-  smallOptions,
-  tombstoneBytes,
-  turns,
-} from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { Model, compare, drive, kvBytes, open, segmentHelper, settle, smallOptions, tombstoneBytes, turns } from './harness.ts';
 import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
 
 /** A log of more than ten segments, with versions, tombstones, leases, entries of small buckets and dead rows. */
-async function makeLog(): Promise<{ clock: ManualClock; disk: MemoryDisk; model: Model }> {
-  const clock = new ManualClock();
+async function makeLog(): Promise<{ clock: FakeClock; disk: MemoryDisk; model: Model }> {
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const random = new SeededRandom(1);

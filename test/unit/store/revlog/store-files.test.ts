@@ -4,7 +4,8 @@ import type { Disk } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { StoreClosedError, type StoreFiles } from '../../../../src/store/backend.ts';
-import { compare, drawOp, drive, kvBytes, ManualClock, Model, type Op, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { compare, drawOp, drive, kvBytes, Model, type Op, open, settle, turns } from './harness.ts';
 
 /** Copies one more file. @returns false when all are there */
 function copyNext(disk: Disk, files: StoreFiles, dir: string): boolean {
@@ -22,7 +23,7 @@ function copyNext(disk: Disk, files: StoreFiles, dir: string): boolean {
 
 async function run(seed: number): Promise<void> {
   const random = new SeededRandom(seed);
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);
@@ -72,7 +73,7 @@ async function run(seed: number): Promise<void> {
 for (let seed = 1; seed <= 6; seed++) it(`of one moment, while rows come, die and are rewritten: seed ${seed}`, () => run(seed));
 
 it('are of no use when the store was closed', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock);
@@ -92,7 +93,7 @@ it('are of no use when the store was closed', async () => {
 });
 
 it('are refused at once by a closed store, also when its index lacks much', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { checkpointBytes: 2 ** 30 });

@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import type { DiskFile, DiskThread, OpenOptions } from '../../../../src/base/disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -30,14 +31,14 @@ class WatchedDisk extends FaultyDisk {
   }
 }
 
-function makeDisk(clock: ManualClock): WatchedDisk {
+function makeDisk(clock: FakeClock): WatchedDisk {
   const disk = new WatchedDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   return disk;
 }
 
 /** Writes over a few keys again and again, so that most rows die, and lets the store work. */
-async function write(backend: LogBackend, clock: ManualClock, from: number, to: number): Promise<void> {
+async function write(backend: LogBackend, clock: FakeClock, from: number, to: number): Promise<void> {
   for (let main = from; main < to; main++) {
     const key = Buffer.from(`key${main % 5}`);
     const former = backend.latest(key);
@@ -49,7 +50,7 @@ async function write(backend: LogBackend, clock: ManualClock, from: number, to: 
 }
 
 it('no more segments are open than the caller allows', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = makeDisk(clock);
   const backend = open(disk, clock, { openSegmentsMax: 2 });
   const keys = Array.from({ length: 400 }, (_, i) => Buffer.from(`key${i}`));
@@ -68,7 +69,7 @@ it('no more segments are open than the caller allows', async () => {
 });
 
 describe('nothing is left open', () => {
-  it.each<[string, (backend: LogBackend, clock: ManualClock, disk: WatchedDisk) => Promise<unknown>]>([
+  it.each<[string, (backend: LogBackend, clock: FakeClock, disk: WatchedDisk) => Promise<unknown>]>([
     ['after an orderly end', (b, clock) => settle(clock, b.close())],
     [
       'after a second one',
@@ -101,20 +102,20 @@ describe('nothing is left open', () => {
       },
     ],
   ])('%s', async (_name, end) => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = makeDisk(clock);
     const backend = open(disk, clock);
     await write(backend, clock, 2, 500);
     expect(disk.held.length).toBeGreaterThan(2);
     await end(backend, clock, disk);
     // What was on its way ends, and plans nothing new.
-    for (let i = 0; i < 1000 && clock.turn(); i++) for (let k = 0; k < 4; k++) await Promise.resolve();
-    expect(clock.turn()).toBe(false);
+    for (let i = 0; i < 1000 && clock.step(); i++) for (let k = 0; k < 4; k++) await Promise.resolve();
+    expect(clock.step()).toBe(false);
     expect(disk.held).toEqual([]);
   });
 
   it.each(['a segment is missing', 'a segment is cut short', 'the log is gone'])('when it cannot be opened: %s', async (what) => {
-    const clock = new ManualClock();
+    const clock = new FakeClock();
     const disk = makeDisk(clock);
     const backend = open(disk, clock);
     await write(backend, clock, 2, 400);
@@ -136,7 +137,7 @@ describe('nothing is left open', () => {
 });
 
 it('says what its files take, and what is open', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = makeDisk(clock);
   const backend = open(disk, clock, { segmentBytes: 1 << 20 });
   await write(backend, clock, 2, 900);

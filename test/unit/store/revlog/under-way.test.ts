@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import type { DiskThread } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { ManualClock, kvBytes, open, settle, turns } from './harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { kvBytes, open, settle, turns } from './harness.ts';
 
 /** Its threads run a job only when they are let. */
 class SlowDisk extends MemoryDisk {
@@ -29,7 +30,7 @@ class SlowDisk extends MemoryDisk {
 }
 
 it('rows on their way to the disk are read, however many came behind them', async () => {
-  const clock = new ManualClock();
+  const clock = new FakeClock();
   const disk = new SlowDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   // An eighth of the cache is what stays in memory of rows that were written.

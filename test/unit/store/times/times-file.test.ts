@@ -7,12 +7,12 @@ import { TimesFile } from '../../../../src/store/times/times-file.ts';
 import { TimesTable } from '../../../../src/store/times/times-table.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { random } from '../../../support/random.ts';
-import { TestClock } from '../../server/mvcc/test-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const path = 'm/revision-times';
 
 class Place {
-  readonly clock = new TestClock();
+  readonly clock = new FakeClock({ startMs: 1000 });
   readonly disk = new FaultyDisk(this.clock);
   readonly warnings: string[] = [];
   readonly #thread = this.disk.thread();

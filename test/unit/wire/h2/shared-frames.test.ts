@@ -6,7 +6,8 @@ import { Http2Binding } from '../../../../src/wire/http2.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 import { handlers, newSeen, type Seen } from '../../../conformance/wire/fixture.ts';
-import { block, FakeSocket, type Frame, frame, grpcFields, message, preface, TestClock, u32 } from '../../../conformance/wire/raw.ts';
+import { block, FakeSocket, type Frame, frame, grpcFields, message, preface, u32 } from '../../../conformance/wire/raw.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 const [data, headers, settings, windowUpdate] = [0, 1, 4, 8];
 const frameBytesMax = 16_384;
@@ -17,7 +18,7 @@ let socket: FakeSocket;
 
 beforeEach(() => {
   seen = newSeen();
-  grpc = new GrpcServer({ table: handlers(seen), limits: defaultWireLimits, clock: new TestClock() });
+  grpc = new GrpcServer({ table: handlers(seen), limits: defaultWireLimits, clock: new FakeClock({ startMs: 1000, defer: setImmediate }) });
   binding = new Http2Binding({ grpc, http: (_request, response) => response.end() });
   socket = new FakeSocket();
   binding.accept(socket.duplex, undefined, { address: 'x', commonName: undefined, viaGateway: false }, false);

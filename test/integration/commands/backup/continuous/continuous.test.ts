@@ -8,7 +8,8 @@ import { LineWriter } from '../../../../../src/commands/backup/continuous/line-w
 import { Standing } from '../../../../../src/commands/backup/continuous/standing.ts';
 import { CommandError, ExitCode } from '../../../../../src/commands/process/exit.ts';
 import { Desk } from '../../../../support/command-line.ts';
-import { scratch, until } from '../../../../support/member.ts';
+import { scratch } from '../../../../support/member.ts';
+import { until } from '../../../../support/wait.mjs';
 
 afterEach(() => {
   vi.useRealTimers();

@@ -5,7 +5,8 @@ import { KV } from '../../../../../src/api/gen/methods.ts';
 import { Code, type Status } from '../../../../../src/api/status.ts';
 import { utf8Text, utf8 } from '../../../../../src/base/bytes.ts';
 import type { ConnectionLoad, UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services, until } from '../../../../unit/server/services/lone-member.ts';
+import { Services } from '../../../../unit/server/services/lone-member.ts';
+import { sleep, until } from '../../../../support/wait.mjs';
 
 const rows = 8000;
 const everything = { key: utf8('k'), rangeEnd: utf8('l') };
@@ -122,7 +123,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
       await services.put(`k${String(rows - 1 - (turn % 100)).padStart(5, '0')}`, 'written since');
       const before = call.bytes;
       // What is not awaited does nothing of its own accord.
-      await new Promise((resolve) => setTimeout(resolve, 2));
+      await sleep(2);
       expect(call.bytes).toBe(before);
       call.onDrain?.();
       await until(() => call.bytes > before);

@@ -5,6 +5,7 @@ import { Code, RpcError } from '../../../../../src/api/status.ts';
 import type { Client } from '../../../../../src/client/client.ts';
 import { LeaseTimes } from '../../../../../src/commands/backup/continuous/lease-times.ts';
 import { markSeconds } from '../../../../../src/commands/backup/proof.ts';
+import { sleep } from '../../../../support/wait.mjs';
 
 afterEach(() => vi.useRealTimers());
 
@@ -43,7 +44,7 @@ it('does not hold up changes if more leases are granted than the cluster answers
   const asked: bigint[] = [];
   const call = async (_: unknown, { ID }: { ID: bigint }): Promise<unknown> => {
     asked.push(ID);
-    await new Promise((resolve) => setTimeout(resolve, answerMs));
+    await sleep(answerMs);
     return { grantedTTL: Number(ID) };
   };
   const times = new LeaseTimes({ call } as unknown as Client, 1);

@@ -13,7 +13,8 @@ import { errors, type Status } from '../../../../../src/api/status.ts';
 import { latin1, utf8 } from '../../../../../src/base/bytes.ts';
 import { RealClock } from '../../../../../src/host/real-clock.ts';
 import type { UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services, until } from '../lone-member.ts';
+import { Services } from '../lone-member.ts';
+import { until } from '../../../../support/wait.mjs';
 
 const rows = 3000;
 const everything = { key: utf8('k'), rangeEnd: utf8('l'), serializable: true };

@@ -3,14 +3,14 @@ import { beforeEach, expect, it } from 'vitest';
 import type { UnreadRows } from '../../../../../src/server/mvcc/unread-rows.ts';
 import type { ServiceContext } from '../../../../../src/server/services/context.ts';
 import { RangeParts } from '../../../../../src/server/services/range/sent-in-parts.ts';
-import { ManualClock } from '../../../store/revlog/harness.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
 
-let clock: ManualClock;
+let clock: FakeClock;
 let parts: RangeParts;
 /** Who read, and for how long it might. */
 let reads: string[];
 beforeEach(() => {
-  clock = new ManualClock();
+  clock = new FakeClock();
   parts = new RangeParts({ member: { clock } } as unknown as ServiceContext);
   reads = [];
 });
@@ -62,7 +62,7 @@ class Answer {
   }
 }
 const turn = (): string[] => {
-  clock.turn();
+  clock.step();
   return reads.splice(0);
 };
 
@@ -73,7 +73,7 @@ it('two answers go on side by side', () => {
     [4, 1],
     [3, 1],
   ]);
-  expect(clock.turn()).toBe(false);
+  expect(clock.step()).toBe(false);
 });
 
 it('what is left of a turn is what the next one gets, and who had none goes on in the next turn', () => {

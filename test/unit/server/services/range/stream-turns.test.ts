@@ -1,12 +1,12 @@
 import { beforeEach, expect, it } from 'vitest';
 import { starvedMs, type Streaming, StreamTurns } from '../../../../../src/server/services/range/stream-turns.ts';
-import { TestClock } from '../../mvcc/test-clock.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
 
-let clock: TestClock;
+let clock: FakeClock;
 let turns: StreamTurns;
 let steps: string;
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000 });
   turns = new StreamTurns(clock);
   steps = '';
 });
@@ -35,7 +35,7 @@ class Stream implements Streaming {
 }
 
 it('finishes the streams one after the other, the shortest first', () => {
-  clock.lookMs = 1;
+  clock.msPerRead = 1;
   for (const [name, rows] of Object.entries({ a: 5, b: 5, c: 2 })) new Stream(name, rows);
   clock.drain();
   expect(steps).toBe('ccaaaaabbbbb');
@@ -44,7 +44,7 @@ it('finishes the streams one after the other, the shortest first', () => {
 
 it('gives a hundred streams together the time of one turn', () => {
   for (let i = 0; i < 100; i++) new Stream('x', 1000);
-  clock.lookMs = 0.25;
+  clock.msPerRead = 0.25;
   clock.turn();
   // Each step looks at the clock twice.
   expect(steps).toHaveLength(8);
@@ -87,7 +87,7 @@ it('leaves every second turn to the shortest stream while others starve, and ser
   starving('c', 50, 1);
   new Stream('x', 3);
   // Each step takes a whole turn.
-  clock.lookMs = 4;
+  clock.msPerRead = 4;
   clock.drain();
   expect(steps).toBe('axbxcx');
 });

@@ -14,7 +14,8 @@ import { revisionKey } from '../../../../../src/store/bbolt/revision-key.ts';
 import { CorruptError } from '../../../../../src/store/backend.ts';
 import type { ServerConfig } from '../../../../../src/server/config/config.ts';
 import { ModelBackend } from '../../mvcc/model-backend.ts';
-import { noAuth, type Opened, Services, until } from '../lone-member.ts';
+import { noAuth, type Opened, Services } from '../lone-member.ts';
+import { until } from '../../../../support/wait.mjs';
 
 const keys = 25;
 const keyOf = (i: number): string => `k${String(i).padStart(2, '0')}`;

@@ -1,14 +1,14 @@
 // When reads begin: how many at a time, for how long in one turn, and what becomes of those that wait.
 import { beforeEach, expect, it } from 'vitest';
 import { ReadTurns, type Read } from '../../../../../src/server/services/range/turns.ts';
-import { TestClock } from '../../mvcc/test-clock.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
 
-let clock: TestClock;
+let clock: FakeClock;
 let turns: ReadTurns;
 let begun: string[];
 let ended: string[];
 beforeEach(() => {
-  clock = new TestClock();
+  clock = new FakeClock({ startMs: 1000 });
   turns = new ReadTurns(clock);
   [begun, ended] = [[], []];
 });
@@ -58,7 +58,7 @@ it('eight go on at a time; each that ends makes room for the oldest of those tha
 });
 
 it('reads begin for four milliseconds of a turn, the others in the next ones', () => {
-  clock.lookMs = 1;
+  clock.msPerRead = 1;
   const reads = enter(6);
   const first = begun.length;
   expect(first).toBeGreaterThan(1);

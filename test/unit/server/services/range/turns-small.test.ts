@@ -4,7 +4,8 @@ import { RangeRequest, TxnRequest } from '../../../../../src/api/gen/etcdserverp
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import { utf8 } from '../../../../../src/base/bytes.ts';
 import type { UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services, until } from '../lone-member.ts';
+import { Services } from '../lone-member.ts';
+import { until } from '../../../../support/wait.mjs';
 
 /** A client connection as the services see it. */
 interface Connection {

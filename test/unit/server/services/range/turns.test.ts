@@ -5,7 +5,8 @@ import { KV } from '../../../../../src/api/gen/methods.ts';
 import type { Status } from '../../../../../src/api/status.ts';
 import { utf8 } from '../../../../../src/base/bytes.ts';
 import type { ConnectionLoad, UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services, until } from '../lone-member.ts';
+import { Services } from '../lone-member.ts';
+import { until } from '../../../../support/wait.mjs';
 
 const rows = 12_000;
 const value = 'v'.repeat(100);

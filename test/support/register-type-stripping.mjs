@@ -1,4 +1,5 @@
-// Runs before each test file. The hooks stay for the life of the process, so they are registered once.
+// Lets this process import TypeScript. It runs before each test file, and scripts import it.
+// The hooks stay for the life of the process, so they are registered once.
 import { register } from 'node:module';
 
 const registered = Symbol.for('tsetcd.type-stripping');
