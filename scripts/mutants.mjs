@@ -74,7 +74,7 @@ function testsFor(file, wave) {
   const name = roomOf(file.slice('src/'.length));
   const room = rooms[name];
   const [folder] = file.slice(`src/${name}/`.length).split('/');
-  const places = (names) => names.map((n) => `test/${n.replace('FOLDER', folder)}`);
+  const places = (names) => names.flatMap((n) => [n, `unit/${n}`, `integration/${n}`]).map((n) => `test/${n.replace('FOLDER', folder)}`);
   const below = (names) => tests.filter((t) => t.endsWith('.test.ts') && places(names).some((place) => t.startsWith(place)));
   if (wave === 'built') return below(room.built);
   const near = below(room.near).filter((t) => reach(t).has(file));

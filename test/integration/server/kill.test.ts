@@ -1,5 +1,5 @@
 // Durability of one member as a process: every acknowledged put survives SIGKILL at random moments; revisions never go back.
-// Short here; the full 50 rounds: TSETCD_KILLS=50 npm test test/system/robustness/kill
+// Short here; the full 50 rounds: TSETCD_KILLS=50 npm test server/kill.test.ts
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
@@ -7,7 +7,7 @@ import { oneMember, type MemberProcess } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const kills = Number(process.env['TSETCD_KILLS'] ?? 8);
-const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
+const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const writers = 8;
 
 describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
