@@ -104,14 +104,25 @@ async function refuseUnread(
   const isRead = new Set(read.map((name) => resolve(name)));
   for (const name of names.flatMap((n) => filesOf(n, otherEndings))) {
     if (isRead.has(resolve(name))) continue;
-    // A file that cannot be read as pairs contains no keys that this check could protect.
-    const pairs = await wantedPairs([name]).catch(() => []);
-    const lost = pairs.find(({ key }) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
+    const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
     if (lost !== undefined)
       throw badArgs(
         `${lost.place}: --prune would delete ${printable(lost.key)}: such a file is not read with its folder, name it with -f too`,
       );
   }
+}
+
+/** The first key of a file that passes a test. Only what comes before an error in the file counts. */
+async function findKey(name: string, test: (key: Uint8Array) => boolean): Promise<Omit<Wanted, 'value'> | undefined> {
+  const file = await openEntries(name).catch(() => undefined);
+  try {
+    for await (const { entry, line } of file?.read() ?? []) if (test(entry.key)) return { key: entry.key, place: `${name}:${line}` };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+  } finally {
+    file?.close();
+  }
+  return undefined;
 }
 
 async function* writes(inv: Invocation, wanted: readonly Wanted[]): AsyncGenerator<PairChange, void> {

@@ -1,22 +1,24 @@
 /** Reads tables of keys and values, as written by spreadsheets and `-w csv`. */
-import { invalidInput, type Line } from './input-text.ts';
-import type { Placed } from './records.ts';
+import { CommandError } from '../process/exit.ts';
+import { RowReader } from './csv-rows.ts';
+import { excerpt, invalidInput, isComment, type Line } from './input-text.ts';
+import { base64Bytes, type Entry, parseLease, type Placed } from './records.ts';
 
 /**
  * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A
  * space after it is expected only if the title line has one.
  */
 const separators = [', ', '; ', ',', ';', '\t'] as const;
-const keyTitle = /^(key|name|path|property|variable)$/i;
-const valueTitle = /^(value|val)$/i;
+/** Usual titles of a table with two columns, such as `Setting,Value` or `config_key,config_value`. */
+const keyTitle =
+  /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre)$/i;
+const valueTitle = /^([a-z]+[ _])?(values?|val|wert|valeur|valor|valore|waarde)$/i;
 /**
  * This column occurs only in files from `-w csv`, in which `base64:` marks bytes that are not text.
  */
 const ownTitle = 'modRevision';
 /** Cells before which `-w csv` and spreadsheets put an apostrophe, to mark them as text. */
 const guarded = /^'(?='|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
-
-const quoted = /"[^"]*(?:""[^"]*)*"/y;
 
 export interface CsvShape {
   readonly separator: string;
@@ -31,34 +33,20 @@ export interface CsvShape {
   readonly isOwn: boolean;
 }
 
-/** Undefined when text follows a closing quote. */
-function cellsOf(row: string, separator: string): string[] | undefined {
-  const cells: string[] = [];
-  for (let at = 0; ;) {
-    let end: number;
-    if (row.charAt(at) === '"') {
-      quoted.lastIndex = at;
-      const cell = quoted.exec(row)?.[0] ?? '';
-      end = at + cell.length;
-      if (cell === '' || (end < row.length && !row.startsWith(separator, end))) return undefined;
-      cells.push(cell.slice(1, -1).replaceAll('""', '"'));
-    } else {
-      end = row.indexOf(separator, at);
-      if (end < 0) end = row.length;
-      cells.push(row.slice(at, end));
-    }
-    if (end === row.length) return cells;
-    at = end + separator.length;
+/** The cells of a line that is a complete row; none otherwise. */
+function titlesOf({ text }: Line, separator: string): string[] {
+  try {
+    return new RowReader(separator).read(text.trimEnd(), '')?.map((title) => title.trim()) ?? [];
+  } catch (error) {
+    if (error instanceof CommandError) return [];
+    throw error;
   }
 }
 
-const ending = /\.(csv|tsv)$/i;
+const areTitles = (key: string, value: string): boolean => keyTitle.test(key.trim()) && valueTitle.test(value.trim());
 
-/** The cells of a title line, which must end in the same line. */
-function titlesOf({ text }: Line, separator: string): string[] {
-  const whole = text.split('"').length % 2 === 1;
-  return (whole ? cellsOf(text.trimEnd(), separator) : undefined)?.map((title) => title.trim()) ?? [];
-}
+/** Whether a line has the column titles `key` and `value`. */
+export const hasTitles = (line: Line): boolean => titledShape(line) !== undefined;
 
 /** The layout of a table by its titles, which must include `key` and `value`. */
 function titledShape(line: Line): CsvShape | undefined {
@@ -82,83 +70,110 @@ const isPairLine = (line: Line): boolean =>
   });
 
 /**
- * Recognises the layout of a table by its first lines; undefined for other files. Files with a name
- * in `.csv` need no titles.
+ * Recognises the layout of a table by its first lines. A table with two columns needs no titles.
  * @throws CommandError
  */
-export function csvShape(name: string, lines: readonly Line[]): CsvShape | undefined {
-  const [first] = lines;
-  if (first === undefined) return undefined;
-  if (!ending.test(name)) return titledShape(first);
-  for (const line of lines) {
+export function csvShape(name: string, lines: readonly Line[]): CsvShape {
+  // Some spreadsheets write this line to name the separator.
+  const named = /^sep=(.)$/i.exec(lines[0]?.text.trimEnd() ?? '')?.[1];
+  const rows = named === undefined ? lines : lines.slice(1);
+  const candidates = named === undefined ? separators : [named];
+  const twoColumns = (separator: string, headLine: number): CsvShape => {
+    return { separator, headLine, key: 0, value: 1, cells: 2, lease: undefined, isOwn: false };
+  };
+  for (const line of rows) {
     const shape = titledShape(line);
     if (shape !== undefined) return shape;
+    for (const separator of candidates) {
+      const [key = '', value = '', ...more] = titlesOf(line, separator);
+      if (more.length === 0 && areTitles(key, value)) return twoColumns(separator, line.number);
+    }
     if (isPairLine(line)) break;
   }
-  // Some spreadsheets write this line to name the separator.
-  const told = /^sep=(.)$/i.exec(first.text.trimEnd())?.[1];
-  const begin = told === undefined ? first : (lines[1] ?? first);
-  const found = (told === undefined ? separators : [told]).filter((separator) => titlesOf(begin, separator).length === 2);
-  const [separator] = found;
-  if (separator === undefined || found.length > 1)
-    throw invalidInput(`${name}:${begin.number}: which columns are meant? Name them in the first line: key,value`);
-  const [one = '', other = ''] = titlesOf(begin, separator);
-  const isHead = keyTitle.test(one) && valueTitle.test(other);
-  return { separator, headLine: begin.number - (isHead ? 0 : 1), key: 0, value: 1, cells: 2, lease: undefined, isOwn: false };
+  const [first = { text: '', number: 1, at: 0 }] = rows;
+  const [separator, another] = candidates.filter((candidate) => titlesOf(first, candidate).length === 2);
+  if (separator === undefined || another !== undefined || valueTitle.test(titlesOf(first, separator)[1] ?? ''))
+    throw invalidInput(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
+  return twoColumns(separator, first.number - 1);
 }
 
 function bytesOf(cell: string, { isOwn }: CsvShape, where: string): Uint8Array {
-  if (cell.startsWith('base64:')) {
-    if (isOwn) return Buffer.from(cell.slice('base64:'.length), 'base64');
-    throw invalidInput(`${where}: is ${JSON.stringify(cell.slice(0, 20))} text, or bytes? Put an apostrophe before text`);
-  }
-  return Buffer.from(cell.replace(guarded, ''), 'utf8');
+  if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(guarded, ''), 'utf8');
+  if (!isOwn) throw invalidInput(`${where}: is ${excerpt(cell)} text, or bytes? Put an apostrophe before text`);
+  const bytes = base64Bytes(cell.slice('base64:'.length));
+  if (bytes === undefined) throw invalidInput(`${where}: ${excerpt(cell)} is not valid base64`);
+  return bytes;
 }
 
-/** The rows with their line numbers. A quoted cell may span several lines. @throws CommandError */
-async function* rowsOf(lines: AsyncIterable<Line>, name: string): AsyncGenerator<Line, void> {
-  let open: { readonly number: number; readonly texts: string[] } | undefined;
-  for await (const { text, number, at } of lines) {
-    const closes = text.split('"').length % 2 === 0;
-    if (open === undefined && !closes) yield { text, number, at };
-    else if (open === undefined) open = { number, texts: [text] };
-    else {
-      open.texts.push(text);
-      if (!closes) continue;
-      yield { text: open.texts.join('\n'), number: open.number, at };
-      open = undefined;
+interface Row extends Line {
+  readonly cells: readonly string[];
+}
+
+/**
+ * The rows below the titles, without comments and empty ones. `text` is the first line of a row.
+ * @throws CommandError
+ */
+async function* rowsOf(lines: AsyncIterable<Line>, name: string, shape: CsvShape): AsyncGenerator<Row, void> {
+  const reader = new RowReader(shape.separator);
+  let first: Line | undefined;
+  for await (const line of lines) {
+    if (first === undefined && (line.number <= shape.headLine || line.text.trim() === '')) continue;
+    // `-w csv` writes keys that begin with # like any other, and no comments.
+    if (first === undefined && isComment(line.text) && !(shape.isOwn && /^(#|\/\/)\S/.test(line.text))) {
+      if (titlesOf(line, shape.separator).length !== shape.cells) continue;
+      if (!shape.isOwn)
+        throw invalidInput(`${name}:${line.number}: is this a comment or a key? Remove the line, or put the key in double quotes`);
     }
+    first ??= line;
+    const cells = reader.read(line.text, `${name}:${first.number}`);
+    if (cells === undefined) continue;
+    // Spreadsheets often leave empty rows at the end.
+    if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
+    first = undefined;
   }
-  if (open !== undefined) throw invalidInput(`${name}:${open.number}: the quote of a cell is not closed`);
+  if (first !== undefined) throw invalidInput(`${name}:${first.number}: the quote of a cell is not closed`);
+}
+
+/** @throws CommandError */
+function entryOf(cells: readonly string[], shape: CsvShape, where: string): Entry {
+  const [key, value] = [cells[shape.key], cells[shape.value]];
+  if (key === undefined || value === undefined) throw invalidInput(`${where}: ${cells.length} cells where a key and a value are expected`);
+  if (cells.slice(shape.cells).some((cell) => cell !== ''))
+    throw invalidInput(
+      `${where}: ${cells.length} cells where ${shape.cells} are expected: put a value with ${JSON.stringify(shape.separator)} in it in quotes`,
+    );
+  if (key === '') throw invalidInput(`${where}: no key`);
+  const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
+  return {
+    key: bytesOf(key, shape, where),
+    value: bytesOf(value, shape, where),
+    lease: lease === '' ? 0n : parseLease(lease, where),
+    ttlSeconds: undefined,
+  };
 }
 
 /** The pairs of a table. @throws CommandError */
 export async function* csvEntries(lines: AsyncIterable<Line>, name: string, shape: CsvShape): AsyncGenerator<Placed, void> {
-  for await (const { text, number: line, at } of rowsOf(lines, name)) {
-    if (line <= shape.headLine) continue;
-    const where = `${name}:${line}`;
-    if (text.trim() === '') continue;
-    const cells = cellsOf(text.replace(/\r$/, ''), shape.separator);
-    if (cells === undefined) throw invalidInput(`${where}: a cell in quotes does not end where its quote does`);
-    // Spreadsheets often leave empty rows at the end.
-    if (cells.every((cell) => cell === '')) continue;
-    const [key, value] = [cells[shape.key], cells[shape.value]];
-    if (key === undefined || value === undefined) throw invalidInput(`${where}: ${cells.length} cells where a key and a value are awaited`);
-    if (cells.slice(shape.cells).some((cell) => cell !== ''))
+  // Column titles between rows come from joined files, or from a heading that was taken for a row.
+  // As the first or the last row, they can only be data.
+  let titles: Row | undefined;
+  let isFirst = true;
+  const placed = ({ cells, number: line, at }: Row): Placed => ({ entry: entryOf(cells, shape, `${name}:${line}`), at, line });
+  for await (const row of rowsOf(lines, name, shape)) {
+    if (titles !== undefined)
       throw invalidInput(
-        `${where}: ${cells.length} cells where ${shape.cells} are awaited: put a value with ${JSON.stringify(shape.separator)} in it in quotes`,
+        `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; make a key of this name the last row`,
       );
-    if (key === '') throw invalidInput(`${where}: no key`);
-    const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
-    yield {
-      entry: {
-        key: bytesOf(key, shape, where),
-        value: bytesOf(value, shape, where),
-        lease: lease === '' ? 0n : BigInt(`0x${lease}`),
-        ttlSeconds: undefined,
-      },
-      at,
-      line,
-    };
+    if (!isFirst && looksLikeTitles(row.cells, shape)) titles = row;
+    else yield placed(row);
+    isFirst = false;
   }
+  if (titles !== undefined) yield placed(titles);
+}
+
+function looksLikeTitles(cells: readonly string[], shape: CsvShape): boolean {
+  if (shape.isOwn) return cells.includes(ownTitle) && cells[shape.value] === 'value';
+  // After a byte order mark, the quotes of the first title are part of the cell.
+  const [key = '', value = ''] = [cells[shape.key]?.replaceAll('"', ''), cells[shape.value]];
+  return /^\s*(key|name|setting|parameter|property|variable)\s*$/i.test(key) && /^\s*value\s*$/i.test(value);
 }

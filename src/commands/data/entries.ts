@@ -7,27 +7,19 @@ import { closeSync, fstatSync } from 'node:fs';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { ioText } from '../process/io-text.ts';
 import { csvEntries, csvShape } from './csv-file.ts';
-import { environmentEntries, isEnvironmentLine } from './env-file.ts';
+import { environmentEntries } from './env-file.ts';
 import { exportedYaml } from './exported-yaml.ts';
-import { invalidInput, type Line, linesOf, openInput, wholeText } from './input-text.ts';
-import { jsonTree } from './json-tree.ts';
+import { detectFormat } from './file-format.ts';
+import { invalidInput, isComment, type Line, linesOf, openInput, textBytesMax, wholeText, yamlBytesMax } from './input-text.ts';
+import { JsonSyntaxError, type JsonValue, jsonValues } from './json-tree.ts';
 import { isExportHead, type Placed, prefixOf } from './records.ts';
 import { type Located, pairsIn } from './shapes.ts';
 import { Fields, type Tree } from './tree.ts';
 
-/**
- * Largest YAML file, in bytes. It is read as a whole, and takes about thirty times its size in
- * memory.
- */
-const yamlBytesMax = 32 * 1024 * 1024;
-/**
- * Largest JSON file with several lines per object, in bytes. It is read as a whole, too, and takes
- * about ten times its size.
- */
-const jsonBytesMax = 256 * 1024 * 1024;
 /** Lines that are read to recognise the format. Spreadsheets may have some above the titles. */
 const firstLinesMax = 10;
-const comment = /^\s*(#|\/\/)/;
+/** Characters after which no more lines are read for that, once there are two. */
+const firstCharsMax = 1024 * 1024;
 
 export interface EntryFile {
   readonly name: string;
@@ -39,44 +31,37 @@ export interface EntryFile {
   close(): void;
 }
 
+/** What a reader makes of a file. */
+export type Content = Pick<EntryFile, 'prefix' | 'read'>;
+
 const cutOff = (name: string): CommandError => invalidInput(`${name}: the end mark is missing: the file was cut off`);
 
-/** A file with one JSON object per line. */
-function jsonLinesFile(fd: number, name: string, [first, second]: readonly Line[]): EntryFile {
-  const objectOf = ({ text, number }: Line): Fields => {
-    const tree = jsonTree(text, name, number);
-    if (!(tree instanceof Fields)) throw invalidInput(`${name}:${number}: no JSON object`);
-    return tree;
-  };
-  const head = first === undefined ? undefined : objectOf(first);
-  // The head of an export; later versions may write a shorter one. If it is the only line, it is a
-  // key with this name.
-  const isHead = (o: Fields): boolean =>
-    isExportHead(o) || (second !== undefined && o.names.length === 1 && /^\d+$/.test(String(o.get('export'))));
-  const prefix = head !== undefined && isHead(head) ? prefixOf(head, `${name}:${first?.number}`) : undefined;
+type PlacedValue = JsonValue & { readonly at: number };
+
+/** The head of an export; later versions may write a shorter one. */
+const isHead = (o: Fields): boolean => isExportHead(o) || (o.size === 1 && /^\d+$/.test(String(o.get('export'))));
+
+/** Several JSON objects in a row: one per line as `export` writes them, or indented by `jq`. */
+function jsonSequence(name: string, first: JsonValue, values: () => AsyncIterable<PlacedValue> | Iterable<PlacedValue>): Content {
   return {
-    name,
-    prefix,
-    bytes: fstatSync(fd).size,
+    prefix: first.tree instanceof Fields && isHead(first.tree) ? prefixOf(first.tree, `${name}:${first.line}`) : undefined,
     async *read() {
-      let ended = prefix === undefined;
-      for await (const line of linesOf(fd, name)) {
-        if (comment.test(line.text)) continue;
-        const o = objectOf(line);
-        if (isHead(o)) continue;
-        // The end mark. If it is the only line, it is a key with this name.
-        if (second !== undefined && o.names.length === 1 && o.get('end') === 'true') ended = true;
-        else for (const pair of pairsIn(o, name, { alone: second === undefined, line: line.number })) yield { ...pair, at: line.at };
+      let ended = true;
+      for await (const { tree, line, at } of values()) {
+        if (!(tree instanceof Fields)) throw invalidInput(`${name}:${line}: expected a JSON object`);
+        if (isHead(tree)) {
+          if (!ended) throw cutOff(name);
+          ended = false;
+        } else if (tree.size === 1 && tree.get('end') === 'true') ended = true;
+        else for (const pair of pairsIn(tree, name, { alone: false, line })) yield { ...pair, at };
       }
       if (!ended) throw cutOff(name);
     },
-    close: () => closeSync(fd),
   };
 }
 
-/** A file that is parsed as a whole: lists of pairs, maps, and formats of other programs. */
-async function documentsFile(fd: number, name: string): Promise<EntryFile> {
-  const [trees, bytes] = await documentsOf(fd, name);
+/** Documents that were parsed as a whole: lists of pairs, maps, and formats of other programs. */
+function documents(name: string, trees: readonly Tree[], { bytes, line }: { readonly bytes: number; readonly line: number }): Content {
   const [root] = trees;
   const exported = root instanceof Fields && isExportHead(root) ? root : undefined;
   if (exported !== undefined && exported.get('end') !== 'true') throw cutOff(name);
@@ -84,69 +69,94 @@ async function documentsFile(fd: number, name: string): Promise<EntryFile> {
   const list: Located[] = [];
   // Files with several documents often contain an empty one.
   for (const tree of trees)
-    if (tree !== null || trees.length === 1) for (const pair of pairsIn(tree, name, { alone: true })) list.push(pair);
+    if (tree !== null || trees.length === 1) for (const pair of pairsIn(tree, name, { alone: true, line })) list.push(pair);
   return {
-    name,
     prefix,
-    bytes,
     async *read() {
       for (const [i, pair] of list.entries()) yield { ...pair, at: Math.round((bytes * (i + 1)) / list.length) };
     },
-    close: () => closeSync(fd),
   };
 }
 
-async function documentsOf(fd: number, name: string): Promise<readonly [trees: readonly Tree[], length: number]> {
-  const { size } = fstatSync(fd);
-  const text = wholeText(fd, name, { bytesMax: jsonBytesMax, advice: 'use JSON lines, as `export` writes them' });
-  if (/^\s*[[{]/.test(text)) {
-    try {
-      return [[jsonTree(text, name)], text.length];
-    } catch (error) {
-      // The text may also be YAML, and only that parser reports the correct position.
-      if (size > yamlBytesMax || !(error instanceof CommandError) || !error.message.includes(': no JSON: ')) throw error;
-    }
+/** The result of `read`; undefined if the text is not JSON. */
+function ifJson<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof JsonSyntaxError) return undefined;
+    throw error;
   }
-  if (size > yamlBytesMax) throw invalidInput(`${name}: YAML of more than ${yamlBytesMax} bytes: use JSON lines`);
+}
+
+/** JSON lines, which may have any size. Undefined unless the first two lines are complete values. */
+function jsonLines(fd: number, name: string, [first, second]: readonly Line[]): Content | undefined {
+  if (first === undefined || second === undefined || !first.text.trimStart().startsWith('{')) return undefined;
+  const [head] = ifJson(() => jsonValues(first.text, name, first.number)) ?? [];
+  if (head === undefined || !second.text.trimStart().startsWith('{') || second.text.trim() === '{') return undefined;
+  return jsonSequence(name, head, async function* () {
+    for await (const { text, number, at } of linesOf(fd, name)) for (const value of jsonValues(text, name, number)) yield { ...value, at };
+  });
+}
+
+function wholeJson(fd: number, name: string): Content {
+  const bytes = fstatSync(fd).size;
+  const values = jsonValues(wholeText(fd, name, { bytesMax: textBytesMax, advice: 'use JSON lines, as `export` writes them' }), name);
+  const [first] = values;
+  if (first === undefined) throw noKeys(name);
+  if (values.length === 1) return documents(name, [first.tree], { bytes, line: first.line });
+  return jsonSequence(name, first, () => values.map((value, i) => ({ ...value, at: Math.round((bytes * (i + 1)) / values.length) })));
+}
+
+async function yaml(fd: number, name: string, lines: readonly Line[]): Promise<Content> {
+  // JSON is valid YAML with the same meaning, and its parser needs far less time and memory.
+  const json = /^\s*[[{]/.test(lines[0]?.text ?? '') ? (jsonLines(fd, name, lines) ?? ifJson(() => wholeJson(fd, name))) : undefined;
+  const known = json ?? (await exportedYaml(fd, name));
+  if (known !== undefined) return known;
+  const text = wholeText(fd, name, { bytesMax: yamlBytesMax, advice: 'use JSON lines instead of YAML' });
   const { yamlTrees } = await import('./yaml-tree.ts');
-  return [yamlTrees(text, name), text.length];
+  return documents(name, yamlTrees(text, name), { bytes: fstatSync(fd).size, line: lines[0]?.number ?? 1 });
 }
 
-/** A file that is read line by line, from the beginning each time. */
-function streamedFile(fd: number, name: string, read: (lines: AsyncIterable<Line>) => AsyncGenerator<Placed, void>): EntryFile {
-  return {
-    name,
-    prefix: undefined,
-    bytes: fstatSync(fd).size,
-    read: () => read(linesOf(fd, name, 'blank too')),
-    close: () => closeSync(fd),
-  };
-}
+const noKeys = (name: string): CommandError => invalidInput(`${name}: no keys: the file is empty`);
 
-/** The first lines that are not empty. */
+/** The first lines that are neither empty nor comments. */
 async function firstLines(fd: number, name: string): Promise<Line[]> {
   const found: Line[] = [];
-  for await (const line of linesOf(fd, name)) if (!comment.test(line.text) && found.push(line) === firstLinesMax) break;
+  let chars = 0;
+  for await (const line of linesOf(fd, name)) {
+    if (isComment(line.text)) continue;
+    chars += line.text.length;
+    if (found.push(line) === firstLinesMax || (found.length > 1 && chars > firstCharsMax)) break;
+  }
   return found;
+}
+
+async function readContent(fd: number, name: string): Promise<Content> {
+  const lines = await firstLines(fd, name);
+  if (lines.length === 0) throw noKeys(name);
+  switch (detectFormat(name, lines)) {
+    case 'json':
+      return jsonLines(fd, name, lines) ?? wholeJson(fd, name);
+    case 'yaml':
+      return yaml(fd, name, lines);
+    case 'csv': {
+      const shape = csvShape(name, lines);
+      return { prefix: undefined, read: () => csvEntries(linesOf(fd, name, 'blank too'), name, shape) };
+    }
+    case 'env':
+      return { prefix: undefined, read: () => environmentEntries(linesOf(fd, name, 'blank too'), name) };
+  }
 }
 
 /** @param name  a file, or `-` for standard input. @throws CommandError */
 export async function openEntries(name: string): Promise<EntryFile> {
   const shown = name === '-' ? 'standard input' : name;
-  let fd: number | undefined;
+  let opened: number | undefined;
   try {
-    fd = openInput(name);
-    const first = await firstLines(fd, shown);
-    const text = first[0]?.text.trim();
-    if (text === undefined) throw invalidInput(`${shown}: no keys: the file is empty`);
-    // An object over several lines needs the other parser.
-    if (text.startsWith('{') && !/[{,[]$/.test(text)) return jsonLinesFile(fd, shown, first);
-    const table = csvShape(shown, first);
-    if (table !== undefined) return streamedFile(fd, shown, (lines) => csvEntries(lines, shown, table));
-    if (isEnvironmentLine(text)) return streamedFile(fd, shown, (lines) => environmentEntries(lines, shown));
-    return (await exportedYaml(fd, shown)) ?? (await documentsFile(fd, shown));
+    const fd = (opened = openInput(name));
+    return { ...(await readContent(fd, shown)), name: shown, bytes: fstatSync(fd).size, close: () => closeSync(fd) };
   } catch (error) {
-    if (fd !== undefined) closeSync(fd);
+    if (opened !== undefined) closeSync(opened);
     if (error instanceof CommandError) throw error;
     throw new CommandError(ExitCode.IO, ioText(error));
   }

@@ -2,17 +2,22 @@
  * Reads `NAME=value` lines, as in shells, containers and dotenv. Refuses lines that these programs
  * interpret differently.
  */
-import { invalidInput, type Line } from './input-text.ts';
+import { invalidInput, type Line, textBytesMax } from './input-text.ts';
 import { type Placed, textPair } from './records.ts';
 
-const assignment = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.-]*)=(.*)$/s;
+/**
+ * A name may be a key such as `/app/port`, but does not begin like a comment of any format. With
+ * spaces before the equals sign, those after it are not part of the value either.
+ */
+const assignment = /^\s*(?:export\s+)?(\/?[\p{L}\p{N}_][^\s="'#,;]*)(?:=|[ \t]+=[ \t]*)(.*)$/su;
 /** What may follow a quoted value. */
 const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
 
 /** Whether a file with this line contains environment variables. */
 export function isEnvironmentLine(line: string): boolean {
-  return assignment.test(line);
+  // In YAML, `name: =value` is a map.
+  return /[^:]$/.test(assignment.exec(line)?.[1] ?? '');
 }
 
 /** The position of the closing quote; -1 if the text continues in the next line. */
@@ -46,8 +51,10 @@ function quotedValue(text: string, end: number, where: string): string {
 
 /** @throws CommandError */
 function plainValue(text: string, where: string): string {
-  const value = text.replace(/[ \t\r]+$/, '');
-  if (!/["'#\\$`]|^[ \t]/.test(value)) return value;
+  let end = text.length;
+  while (end > 0 && ' \t\r'.includes(text.charAt(end - 1))) end--;
+  const value = text.slice(0, end);
+  if (!/["'#\\$`]|^[ \t]|[ \t]\/\/[ \t]/.test(value)) return value;
   const how = value.includes("'") ? 'double quotes, as in NAME="it\'s"' : "single quotes, as in NAME='value'";
   throw invalidInput(`${where}: programs do not agree on what this value is: put it in ${how}`);
 }
@@ -55,9 +62,11 @@ function plainValue(text: string, where: string): string {
 /** The pairs of a file. A quoted value may span several lines. @throws CommandError */
 export async function* environmentEntries(lines: AsyncIterable<Line>, name: string): AsyncGenerator<Placed, void> {
   let open: { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] } | undefined;
+  let openedAt = 0;
   for await (const { text, number, at } of lines) {
     if (open !== undefined) {
       open.texts.push(text.replace(/\r$/, ''));
+      if (at - openedAt > textBytesMax) break;
       // Search only the new line: searching the whole text each time would take long.
       if (closingQuote(open.quote + text) < 0) continue;
       const whole = open.texts.join('\n');
@@ -66,7 +75,9 @@ export async function* environmentEntries(lines: AsyncIterable<Line>, name: stri
       continue;
     }
     if (text.trim() === '' || text.trimStart().startsWith('#')) continue;
+    openedAt = at;
     const where = `${name}:${number}`;
+    if (text.trimStart().startsWith('[')) throw invalidInput(`${where}: INI sections are not supported: write the full name of each key`);
     const [, variable, value] = assignment.exec(text) ?? [];
     if (variable === undefined || value === undefined) throw invalidInput(`${where}: neither NAME=value nor a comment`);
     if (!/^["']/.test(value)) yield { entry: textPair(variable, plainValue(value, where)), at, line: number };

@@ -2,21 +2,22 @@
  * Reads YAML files of any size that `export` wrote, a few pairs at a time. Each pair begins with a
  * dash in the third column, where no line of a value can have one.
  */
-import { closeSync, fstatSync } from 'node:fs';
-import type { EntryFile } from './entries.ts';
-import { invalidInput, linesOf } from './input-text.ts';
+import type { Content } from './entries.ts';
+import { invalidInput, linesOf, yamlBytesMax } from './input-text.ts';
 import { entryOf, isExportHead, type Placed, prefixOf } from './records.ts';
 import { Fields, isList, type Tree } from './tree.ts';
 
 /** Characters that are parsed at a time, unless a single pair is longer. */
 const partChars = 256 * 1024;
+/** Lines of the head: `export`, `prefix`, `revision` and `keys`. */
+const headLinesMax = 4;
 const dash = /^ {2}- /;
 
 /**
  * Undefined for other files, including exports that another program has rewritten: their lines may
  * be indented differently.
  */
-export async function exportedYaml(fd: number, name: string): Promise<EntryFile | undefined> {
+export async function exportedYaml(fd: number, name: string): Promise<Content | undefined> {
   const head: string[] = [];
   let headLines = 0;
   let first: string | undefined;
@@ -27,6 +28,7 @@ export async function exportedYaml(fd: number, name: string): Promise<EntryFile 
     }
     head.push(text.trimEnd());
     headLines = number;
+    if (head.length > headLinesMax || text.length > partChars) return undefined;
     if (!/^(export|prefix|prefix_base64|revision): ?|^keys:$/.test(text.trimEnd())) return undefined;
   }
   if (first === undefined || !dash.test(first)) return undefined;
@@ -34,13 +36,12 @@ export async function exportedYaml(fd: number, name: string): Promise<EntryFile 
   const [fields] = yamlTrees(head.join('\n'), name);
   if (!(fields instanceof Fields) || !isExportHead(fields)) return undefined;
   const pairs = (text: string, line: number): readonly Tree[] => {
-    const [list] = yamlTrees(text, name, line);
-    return isList(list) ? list : [];
+    const [list, ...more] = yamlTrees(text, name, line);
+    if (!isList(list) || more.length > 0) throw invalidInput(`${name}:${line}: an export has one list of pairs up to its end mark`);
+    return list;
   };
   return {
-    name,
     prefix: prefixOf(fields, name),
-    bytes: fstatSync(fd).size,
     async *read(): AsyncGenerator<Placed, void> {
       let part: string[] = [];
       let chars = 0;
@@ -56,7 +57,7 @@ export async function exportedYaml(fd: number, name: string): Promise<EntryFile 
       };
       for await (const { text, number, at } of linesOf(fd, name, 'blank too')) {
         if (number <= headLines) continue;
-        if (ended && text.trim() !== '') throw invalidInput(`${name}:${number}: there is something behind the end mark`);
+        if (ended && !/^\s*(#|$)/.test(text)) throw invalidInput(`${name}:${number}: there is something behind the end mark`);
         if (/^end: true\s*$/.test(text)) {
           yield* take(at);
           ended = true;
@@ -64,11 +65,12 @@ export async function exportedYaml(fd: number, name: string): Promise<EntryFile 
           if (chars >= partChars && dash.test(text)) yield* take(at);
           if (part.length === 0) begin = number;
           part.push(text);
-          chars += text.length;
+          chars += text.length + 1;
+          if (chars > yamlBytesMax)
+            throw invalidInput(`${name}:${number}: a pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`);
         }
       }
       if (!ended) throw invalidInput(`${name}: the end mark is missing: the file was cut off`);
     },
-    close: () => closeSync(fd),
   };
 }

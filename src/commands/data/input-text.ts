@@ -11,6 +11,22 @@ import { byteLines } from '../text/lines.ts';
 
 export const invalidInput = (text: string): CommandError => new CommandError(ExitCode.InvalidInput, text);
 
+/**
+ * Longest text that is parsed in one piece, in bytes: a line, a quoted value, or a JSON file with
+ * several lines per object. JSON takes about ten times its size in memory.
+ */
+export const textBytesMax = 256 * 1024 * 1024;
+/** The same for YAML, which takes about thirty times its size. */
+export const yamlBytesMax = 32 * 1024 * 1024;
+/** Characters of the input that a message quotes. */
+const excerptChars = 40;
+
+/** The beginning of a text, in quotes, for a message. */
+export const excerpt = (text: string): string => JSON.stringify(text.length > excerptChars ? `${text.slice(0, excerptChars)}…` : text);
+
+/** Whether a whole line is a comment. */
+export const isComment = (line: string): boolean => /^\s*(#|\/\/)/.test(line);
+
 const chunkBytes = 64 * 1024;
 
 function* chunksOf(fd: number): Generator<Uint8Array, void> {
@@ -90,6 +106,10 @@ export function openInput(name: string): number {
     }
   }
   const [head = new Uint8Array()] = contentOf(fd);
+  if (/^(fffe0000|0000feff)/.test(Buffer.from(head.subarray(0, 4)).toString('hex'))) {
+    closeSync(fd);
+    throw invalidInput(`${name}:1: the file is UTF-32: save it as UTF-8`);
+  }
   const wide = wideEncoding(head);
   if (wide === undefined && !hasOldLineEnds(head)) return fd;
   try {
@@ -111,12 +131,22 @@ export interface Line {
 
 /**
  * The lines without line ends; empty ones only with `wanted`.
- * @throws CommandError for invalid UTF-8
+ * @throws CommandError for invalid UTF-8, and for a line above the limit
  */
 export async function* linesOf(fd: number, name: string, wanted?: 'blank too'): AsyncGenerator<Line, void> {
   let number = 0;
   let at = 0;
-  for await (const bytes of byteLines(contentOf(fd))) {
+  const limited = function* (): Generator<Uint8Array, void> {
+    let read = 0;
+    for (const chunk of contentOf(fd)) {
+      // All complete lines were consumed, so the bytes since `at` belong to one line.
+      if (read - at > textBytesMax)
+        throw invalidInput(`${name}:${number + 1}: the line has more than ${textBytesMax} bytes: use JSON lines`);
+      read += chunk.length;
+      yield chunk;
+    }
+  };
+  for await (const bytes of byteLines(limited())) {
     at += bytes.length + 1;
     number++;
     if (!isUtf8(bytes)) throw notUtf8(`${name}:${number}`);
@@ -126,7 +156,7 @@ export async function* linesOf(fd: number, name: string, wanted?: 'blank too'): 
 }
 
 const notUtf8 = (where: string): CommandError =>
-  invalidInput(`${where}: no UTF-8: save the file as UTF-8, and write bytes that are no text as base64 (value_base64)`);
+  invalidInput(`${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`);
 
 /** @throws CommandError with `advice` when the file is longer than `bytesMax`; for invalid UTF-8 */
 export function wholeText(fd: number, name: string, { bytesMax, advice }: { readonly bytesMax: number; readonly advice: string }): string {

@@ -35,7 +35,17 @@ export function base64Bytes(text: Tree | undefined): Uint8Array | undefined {
   if (typeof text !== 'string') return undefined;
   const bytes = Buffer.from(text, 'base64');
   // Node ignores invalid characters, so check that encoding the result gives the same text.
-  return bytes.toString('base64').replace(/=+$/, '') === text.replace(/\s/g, '').replace(/=+$/, '') ? bytes : undefined;
+  const unpadded = (base64: string): string => base64.replace(/={1,2}$/, '');
+  return unpadded(bytes.toString('base64')) === unpadded(text.replace(/\s/g, '')) ? bytes : undefined;
+}
+
+/** Whether a text has an unpaired surrogate, which UTF-8 cannot encode. */
+export const hasHalfCharacter = (text: string): boolean => /[\ud800-\udfff]/u.test(text);
+
+/** Parses a lease ID in hexadecimal. @throws CommandError */
+export function parseLease(text: Tree, where: string): bigint {
+  if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text)) throw invalidInput(`${where}: lease is not a hexadecimal ID`);
+  return BigInt(`0x${text}`);
 }
 
 /** Undefined when the object has no such field. @throws CommandError */
@@ -45,7 +55,7 @@ function bytesOf(o: Fields, name: string, where: string): Uint8Array | undefined
   if (text !== undefined && coded !== undefined) throw invalidInput(`${where}: both ${name} and ${name}_base64`);
   if (text instanceof Uint8Array) return text;
   if (typeof text === 'string') {
-    if (/[\ud800-\udfff]/u.test(text)) throw invalidInput(`${where}: ${name} has half a character: write its bytes as ${name}_base64`);
+    if (hasHalfCharacter(text)) throw invalidInput(`${where}: ${name} has half a character: write its bytes as ${name}_base64`);
     return Buffer.from(text, 'utf8');
   }
   if (text === null) throw invalidInput(`${where}: ${name} is null: write "" for an empty one, "null" for the word`);
@@ -78,16 +88,15 @@ export function entryOf(o: Fields, where: string): Entry {
   checkFields(o, where);
   const key = bytesOf(o, 'key', where);
   if (key === undefined || key.length === 0) throw invalidInput(`${where}: no key`);
-  const lease = o.get('lease');
-  if (lease !== undefined && (typeof lease !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(lease)))
-    throw invalidInput(`${where}: lease is no id in hexadecimal`);
+  const named = o.get('lease');
+  const lease = named === undefined ? undefined : parseLease(named, where);
   const ttl = Number(o.get('ttl') ?? 0);
   if (!Number.isSafeInteger(ttl) || ttl < 0) throw invalidInput(`${where}: ttl is no number of seconds`);
   if (ttl > 0 && lease === undefined)
     throw invalidInput(`${where}: a ttl belongs to a lease: add a "lease" such as "1"; keys with the same one go together`);
   const value = bytesOf(o, 'value', where);
   if (value === undefined) throw invalidInput(`${where}: no value: write "" for an empty one`);
-  return { key, value, lease: lease === undefined ? 0n : BigInt(`0x${lease}`), ttlSeconds: ttl };
+  return { key, value, lease: lease ?? 0n, ttlSeconds: ttl };
 }
 
 /** Whether the object is the head of an export. */

@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { editDistance } from '../../base/edit-distance.ts';
 import type { CommandError } from '../process/exit.ts';
 import { invalidInput } from './input-text.ts';
-import { base64Bytes, type Entry, entryOf, pairFields, textPair } from './records.ts';
+import { base64Bytes, type Entry, entryOf, hasHalfCharacter, pairFields, textPair } from './records.ts';
 import { type Field, Fields, isList, type Tree } from './tree.ts';
 
 export interface Located {
@@ -25,6 +25,8 @@ function mapPair({ name, value, line }: Field, file: string): Located {
     throw invalidInput(
       `${where}: the value of ${JSON.stringify(name)} is no text: in a map each key stands with its whole name and has one value`,
     );
+  if (hasHalfCharacter(name) || (typeof value === 'string' && hasHalfCharacter(value)))
+    throw invalidInput(`${where}: a \\u escape is half a character: write such bytes as key_base64 or value_base64 of a pair`);
   return at(line, textPair(name, value));
 }
 
@@ -34,7 +36,8 @@ function mapPair({ name, value, line }: Field, file: string): Located {
  */
 const isMisspelt = (name: string): boolean => {
   const small = name.toLowerCase();
-  return pairFields.has(small) || editDistance(small, 'key') <= 1 || editDistance(small, 'value') <= 2 || small.endsWith('base64');
+  const isNear = (word: string, edits: number): boolean => small.length <= word.length + edits && editDistance(small, word) <= edits;
+  return pairFields.has(small) || isNear('key', 1) || isNear('value', 2) || small.endsWith('base64');
 };
 
 /**
@@ -72,6 +75,7 @@ function etcdctlPairs(o: Fields, file: string): Located[] | undefined {
       `${file}:${o.line}: this dump has only the first keys: print it without --limit, or remove "more":true to take these alone`,
     );
   const found = (kvs ?? []).filter((kv) => kv instanceof Fields);
+  if (found.length < (kvs ?? []).length) throw invalidInput(`${file}:${o.line}: an item of kvs is not a key-value pair`);
   if (found.length > 0 && !found.some((kv) => kv.has('value')))
     throw invalidInput(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
   const refused = (line: number): CommandError =>
@@ -81,7 +85,11 @@ function etcdctlPairs(o: Fields, file: string): Located[] | undefined {
     // Empty values are omitted in this format.
     const value = paddedBytes(kv.get('value') ?? '');
     if (key === undefined || value === undefined) throw refused(kv.line);
-    return at(kv.line, { key, value, lease: BigInt(String(kv.get('lease') ?? '0')), ttlSeconds: undefined });
+    const lease = kv.get('lease') ?? '0';
+    if (typeof lease !== 'string' || !/^(-?\d{1,20}|0x[0-9a-f]{1,16})$/i.test(lease))
+      throw invalidInput(`${file}:${kv.line}: lease is not an integer; some JSON tools round large numbers`);
+    if (key.length === 0) throw invalidInput(`${file}:${kv.line}: no key`);
+    return at(kv.line, { key, value, lease: BigInt(lease), ttlSeconds: undefined });
   });
   // Texts like `app/port` and `8080` are valid base64, too, but the decoded bytes are not text.
   const [first] = pairs;
@@ -111,8 +119,17 @@ function consulPair(o: Fields, file: string): Located | undefined {
 function kubernetesPairs(o: Fields, file: string): Located[] | undefined {
   const [kind, items] = [o.get('kind'), o.get('items')];
   if (typeof kind !== 'string' || !o.has('apiVersion') || !(o.has('metadata') || o.has('data') || isList(items))) return undefined;
+  if (!isList(items)) return objectData(o, kind, file);
+  return items.flatMap((item) => {
+    if (!(item instanceof Fields)) throw invalidInput(`${file}:${o.line}: an item of this ${kind} is not an object`);
+    // In a list from the API, such as a ConfigMapList, the items do not name their kind.
+    return kubernetesPairs(item, file) ?? objectData(item, String(item.get('kind') ?? (kind.replace(/List$/, '') || kind)), file);
+  });
+}
+
+/** The data of a ConfigMap or a Secret. @throws CommandError */
+function objectData(o: Fields, kind: string, file: string): Located[] {
   const where = `${file}:${o.line}`;
-  if (isList(items)) return items.flatMap((item) => (item instanceof Fields ? (kubernetesPairs(item, file) ?? []) : []));
   if (kind !== 'ConfigMap' && kind !== 'Secret')
     throw invalidInput(`${where}: a ${kind} has no keys and values; a ConfigMap or a Secret has`);
   if (o.has('sops')) throw invalidInput(`${where}: the values are encrypted by sops: decrypt the file first`);
@@ -144,7 +161,8 @@ function pair(tree: Tree, file: string, line: number): Located {
 export function pairsIn(tree: Tree, file: string, { alone, line = 1 }: { readonly alone: boolean; readonly line?: number }): Located[] {
   if (isList(tree))
     return tree.flatMap((item) => (item instanceof Fields ? kubernetesPairs(item, file) : undefined) ?? pair(item, file, line));
-  if (!(tree instanceof Fields)) throw invalidInput(`${file}: no list of keys, nor a map of keys to values`);
+  if (!(tree instanceof Fields))
+    throw invalidInput(`${file}:${line}: expected a list of key-value pairs, a map, NAME=value lines or CSV with the titles key,value`);
   const keys = tree.get('keys');
   if (isList(keys)) return keys.map((item) => pair(item, file, line));
   const known = etcdctlPairs(tree, file) ?? kubernetesPairs(tree, file);

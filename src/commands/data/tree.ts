@@ -7,6 +7,9 @@ import { invalidInput } from './input-text.ts';
  */
 export type Tree = string | null | Uint8Array | readonly Tree[] | Fields;
 
+/** Deepest accepted nesting; pairs need three levels. */
+export const depthMax = 100;
+
 export interface Field {
   readonly name: string;
   readonly value: Tree;
@@ -37,6 +40,10 @@ export class Fields {
 
   has(name: string): boolean {
     return this.#fields.has(name);
+  }
+
+  get size(): number {
+    return this.#fields.size;
   }
 
   get names(): string[] {

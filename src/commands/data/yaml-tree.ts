@@ -2,31 +2,41 @@
  * A YAML parser that keeps line numbers, and every value as it was written: 0012, 1.10 and True are
  * texts here.
  */
-import type { Alias } from 'yaml';
-import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments } from 'yaml';
-import { invalidInput } from './input-text.ts';
-import { Fields, type Tree } from './tree.ts';
+import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments, type Scalar } from 'yaml';
+import { excerpt, invalidInput, textBytesMax } from './input-text.ts';
+import { depthMax, Fields, type Tree } from './tree.ts';
 
+/** What a value counts towards the size of a text with its aliases expanded, besides its content. */
+const valueBytes = 64;
 /**
- * Maximum number of aliases (`*name`) in a document, since with more, a short text could expand
- * without limit.
+ * Unquoted names that YAML reads as data, but people write as comments or in quotes of a word
+ * processor.
  */
-const aliasesMax = 1000;
+const notAName = /^(\/\/|\/\*|;|[“„‘])/;
+/** The same for any unquoted text inside brackets, where the file is probably meant as JSON. */
+const notInBrackets = /(^|\s)(\/\/|\/\*)|^[“„‘]/;
 /** Tags of values that become text or bytes here. */
 const plainTags = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|binary|map|seq))$/;
 
 class YamlReader {
-  readonly #doc: Document;
   readonly #lines: LineCounter;
   readonly #file: string;
   readonly #line: number;
-  #aliases = 0;
+  /** The values of the anchors so far. Aliases share them, so each costs constant time. */
+  readonly #anchors = new Map<string, { readonly tree: Tree; readonly bytes: number }>();
+  /** The size of all values so far, and the part of it that aliases added. */
+  #bytes = 0;
+  #aliasBytes = 0;
 
-  constructor(doc: Document, lines: LineCounter, file: string, line: number) {
-    this.#doc = doc;
+  constructor(lines: LineCounter, file: string, line: number) {
     this.#lines = lines;
     this.#file = file;
     this.#line = line;
+  }
+
+  document(contents: unknown): Tree {
+    this.#anchors.clear();
+    return this.#tree(contents, 0, false);
   }
 
   #lineOf(node: unknown): number {
@@ -41,35 +51,64 @@ class YamlReader {
     throw invalidInput(`${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`);
   }
 
-  tree(node: unknown): Tree {
+  #tree(node: unknown, depth: number, inBrackets: boolean): Tree {
     if (node === null || node === undefined) return null;
     if (isAlias(node)) return this.#resolved(node);
+    if (depth > depthMax) throw invalidInput(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
     this.#checkTag(node);
-    if (isScalar(node)) {
-      if (node.value instanceof Uint8Array) return node.value;
-      const isNull = node.type === 'PLAIN' && node.tag === undefined && /^(|~|null|Null|NULL)$/.test(node.source ?? '');
-      return isNull || node.tag?.endsWith(':null') === true ? null : String(node.value);
-    }
-    if (isSeq(node)) return node.items.map((item) => this.tree(item));
+    const before = this.#bytes;
+    this.#bytes += valueBytes;
+    const tree = isScalar(node) ? this.#scalar(node, inBrackets) : this.#collection(node, depth + 1);
+    const { anchor } = node as { readonly anchor?: string };
+    if (anchor !== undefined) this.#anchors.set(anchor, { tree, bytes: this.#bytes - before });
+    return tree;
+  }
+
+  #scalar(node: Scalar, inBrackets: boolean): Tree {
+    if (inBrackets) this.#checkUnquoted(node, notInBrackets);
+    const value = node.value instanceof Uint8Array ? node.value : String(node.value);
+    this.#bytes += value.length;
+    const isNull = node.type === 'PLAIN' && node.tag === undefined && /^(|~|null|Null|NULL)$/.test(node.source ?? '');
+    return isNull || node.tag?.endsWith(':null') === true ? null : value;
+  }
+
+  #checkUnquoted(node: Scalar, refused: RegExp): void {
+    if (node.type !== 'PLAIN' || !refused.test(node.source ?? '')) return;
+    throw invalidInput(
+      `${this.#file}:${this.#lineOf(node)}: ${excerpt(node.source ?? '')} would be data in YAML: begin a comment with #, and put data in straight quotes`,
+    );
+  }
+
+  #collection(node: unknown, depth: number): Tree {
+    if (isSeq(node)) return node.items.map((item) => this.#tree(item, depth, node.flow === true));
     if (!isMap(node)) return null;
     const fields = new Fields(this.#lineOf(node));
-    for (const { key, value } of node.items)
-      fields.add({ name: this.#name(key), value: this.tree(value), line: this.#lineOf(key) }, this.#file);
+    const inBrackets = node.flow === true;
+    for (const { key, value } of node.items) {
+      const name = this.#name(key, depth, inBrackets);
+      fields.add({ name, value: this.#tree(value, depth, inBrackets), line: this.#lineOf(key) }, this.#file);
+    }
     return fields;
   }
 
-  #name(key: unknown): string {
-    const node = isAlias(key) ? key.resolve(this.#doc) : key;
-    if (!isScalar(node)) throw invalidInput(`${this.#file}:${this.#lineOf(key)}: a name is no text`);
-    this.#checkTag(node);
-    return String(node.value);
+  #name(key: unknown, depth: number, inBrackets: boolean): string {
+    const tree = this.#tree(key, depth, inBrackets);
+    if (isScalar(key)) {
+      this.#checkUnquoted(key, notAName);
+      return String(key.value);
+    }
+    if (typeof tree !== 'string') throw invalidInput(`${this.#file}:${this.#lineOf(key)}: a name must be text`);
+    return tree;
   }
 
   #resolved(alias: Alias): Tree {
-    const node = alias.resolve(this.#doc);
-    if (node === undefined) throw invalidInput(`${this.#file}:${this.#lineOf(alias)}: nothing is called &${alias.source}`);
-    if (!isScalar(node) && ++this.#aliases > aliasesMax) throw invalidInput(`${this.#file}: too many aliases`);
-    return this.tree(node);
+    const where = (): string => `${this.#file}:${this.#lineOf(alias)}`;
+    const anchor = this.#anchors.get(alias.source);
+    if (anchor === undefined) throw invalidInput(`${where()}: nothing is called &${alias.source}`);
+    this.#bytes += anchor.bytes;
+    this.#aliasBytes += anchor.bytes;
+    if (this.#aliasBytes > textBytesMax) throw invalidInput(`${where()}: too many aliases: they expand to more than ${textBytesMax} bytes`);
+    return anchor.tree;
   }
 }
 
@@ -81,14 +120,15 @@ class YamlReader {
 export function yamlTrees(text: string, file: string, line = 1): Tree[] {
   const lines = new LineCounter();
   // `Fields` refuses repeated names; the parser would compare each name with all previous ones.
-  const docs = parseAllDocuments(text, { schema: 'failsafe', lineCounter: lines, uniqueKeys: false });
+  const docs = parseAllDocuments(text, { schema: 'failsafe', lineCounter: lines, uniqueKeys: false, prettyErrors: false });
+  const reader = new YamlReader(lines, file, line);
   return [...docs].map((doc) => {
     const [wrong] = doc.errors;
     if (wrong !== undefined) {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
       const [what = ''] = wrong.message.split('\n');
-      throw invalidInput(`${file}: no YAML: ${what.replace(/ at line \d+, column \d+:?$/, '')} at line ${at}`);
+      throw invalidInput(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
     }
-    return new YamlReader(doc, lines, file, line).tree(doc.contents);
+    return reader.document(doc.contents);
   });
 }
