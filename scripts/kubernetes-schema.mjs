@@ -26,10 +26,10 @@ root.resolvePath = (_origin, target) => {
   const module = [...folders.keys()].find((name) => target.startsWith(`${name}/`));
   return module === undefined ? target : join(folders.get(module), target.slice(module.length + 1));
 };
-/** Fields whose content stands in the object itself: `package.Message.field`. */
-const inlined = new Set();
-/** Fields that JSON leaves out when they are empty, though protobuf has them. */
-const omitted = new Set();
+/** How Go writes each field as JSON, by `package.Message.number`. The names in protobuf often differ. */
+const jsonTags = new Map();
+/** Messages that are a list of strings in Go and in JSON: `package.Message`. */
+const lists = new Set();
 /** Package → API group. */
 const groups = new Map();
 const packages = [];
@@ -44,16 +44,13 @@ for (const [module, dir] of folders) {
       const text = readFileSync(join(folder, source), 'utf8');
       const group = /GroupName\s*=\s*"([^"]*)"/.exec(text)?.[1];
       if (group !== undefined) groups.set(name, group);
-      for (const [, type, body] of text.matchAll(/^type (\w+) struct \{\n([\s\S]*?)^\}/gm))
-        for (const [, tag] of body.matchAll(/^\t(?:\w+\.)?\w+\s+`([^`]*)`/gm)) {
-          const field = /protobuf:"[^"]*name=(\w+)/.exec(tag)?.[1];
-          const json = /json:"([^",]*)/.exec(tag)?.[1] ?? '';
-          if (field !== undefined && json === '') inlined.add(`${name}.${type}.${field}`);
-        }
+      for (const [, type] of text.matchAll(/^type (\w+) \[\]string$/gm)) lists.add(`${name}.${type}`);
       for (const [, type, body] of text.matchAll(/^type (\w+) struct \{\n([\s\S]*?)^\}/gm))
         for (const [, goType, tag] of body.matchAll(/^\t(?:\w+ +)?([^\s`]+)\s+`([^`]*)`/gm)) {
-          const field = /protobuf:"[^"]*name=(\w+)/.exec(tag)?.[1];
-          if (field !== undefined && /,omit(empty|zero)/.test(tag) && !goType.startsWith('*')) omitted.add(`${name}.${type}.${field}`);
+          const number = /protobuf:"\w+, ?(\d+)/.exec(tag)?.[1];
+          const json = /json:"([^",]*)/.exec(tag)?.[1];
+          const omitted = /,omit(empty|zero)/.test(tag) && !goType.startsWith('*');
+          if (number !== undefined && json !== undefined) jsonTags.set(`${name}.${type}.${number}`, { json, omitted });
         }
     }
   }
@@ -68,10 +65,12 @@ const special = {
   'k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1': 'raw',
   'k8s.io.apimachinery.pkg.runtime.RawExtension': 'raw',
   'k8s.io.apiextensions_apiserver.pkg.apis.apiextensions.v1.JSON': 'raw',
+  'k8s.io.apiextensions_apiserver.pkg.apis.apiextensions.v1beta1.JSON': 'raw',
   'k8s.io.apimachinery.pkg.api.resource.Quantity': 'quantity',
   'k8s.io.apimachinery.pkg.util.intstr.IntOrString': 'int-or-string',
-  'k8s.io.apimachinery.pkg.apis.meta.v1.Verbs': 'list',
 };
+/** Messages that JSON writes as the value of one of their fields. */
+const unions = /^JSONSchemaPropsOr(Array|Bool|StringArray)$/;
 const scalars = { string: 's', bytes: 'b', bool: 'o', int32: 'i', int64: 'i', uint32: 'u', uint64: 'u', double: 'd', float: 'f' };
 
 const messages = [];
@@ -84,13 +83,16 @@ function add(type) {
   indexOf.set(name, index);
   messages.push(undefined);
   const fields = type.fieldsArray.map((f) => {
-    const flags = `${f.repeated ? 'r' : ''}${f.map ? 'm' : ''}${inlined.has(`${name}.${f.name}`) ? 'l' : ''}${omitted.has(`${name}.${f.name}`) ? 'e' : ''}`;
+    const isUnion = unions.test(type.name);
+    // A type that is declared as another one has no tags of its own.
+    const tag = jsonTags.get(`${name}.${f.id}`) ?? { json: f.name, omitted: false };
+    const flags = `${f.repeated ? 'r' : ''}${f.map ? 'm' : ''}${tag.json === '' ? 'l' : ''}${tag.omitted ? 'e' : ''}${isUnion ? 'v' : ''}`;
     const target = f.resolvedType;
     const kind =
       target instanceof protobuf.Type
-        ? (special[typeName(target)] ?? (target.name === 'ExtraValue' ? 'list' : add(target)))
+        ? (special[typeName(target)] ?? (lists.has(typeName(target)) ? 'list' : add(target)))
         : (scalars[f.type] ?? f.type);
-    return flags === '' ? [f.id, f.name, kind] : [f.id, f.name, kind, flags];
+    return flags === '' ? [f.id, tag.json, kind] : [f.id, tag.json, kind, flags];
   });
   messages[index] = fields;
   return index;

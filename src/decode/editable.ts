@@ -20,6 +20,14 @@ export interface Editable {
   bytesOf(text: string): Uint8Array;
 }
 
+/** Why values of some formats cannot be edited. */
+const readOnly = {
+  kubernetes: "change an object of Kubernetes with 'kubectl edit'",
+  proto: 'protobuf can be read here, not written',
+  cbor: 'CBOR can be read here, not written',
+  encrypted: "the value is encrypted: change it with 'kubectl edit'",
+} as const;
+
 export function editable(value: Uint8Array, decoded: Decoded): Editable {
   switch (decoded.form) {
     case 'json':
@@ -34,12 +42,8 @@ export function editable(value: Uint8Array, decoded: Decoded): Editable {
       const exact = { text, ending: '.json', bytesOf };
       return equalBytes(bytesOf(text), value) ? exact : { ...exact, readOnly: 'this MessagePack has more than JSON can say' };
     }
-    case 'kubernetes':
-    case 'proto': {
-      const why =
-        decoded.form === 'proto' ? 'protobuf can be read here, not written' : "change an object of Kubernetes with 'kubectl edit'";
-      return { text: `${decoded.text()}\n`, ending: '.yaml', readOnly: why, bytesOf: () => value };
-    }
+    default:
+      return { text: `${decoded.text()}\n`, ending: '.yaml', readOnly: readOnly[decoded.form], bytesOf: () => value };
   }
 }
 

@@ -11,7 +11,8 @@ import schemaData from './kubernetes-schema.json' with { type: 'json' };
 /**
  * A field: its number, its name, its type (a letter for scalars, a word for types that JSON writes
  * in a special way, or the index of a message), and flags: `r` repeated, `m` map, `l` its fields
- * belong to the surrounding object, `e` omitted when empty.
+ * belong to the surrounding object, `e` omitted when empty, `v` its value stands for the whole
+ * message, unless a later field has one.
  */
 type Field = readonly [number: number, name: string, kind: string | number, flags?: string];
 
@@ -25,6 +26,26 @@ const mark = Buffer.from('k8s\0', 'latin1');
 
 export function isKubernetes(value: Uint8Array): boolean {
   return value.length >= mark.length && mark.equals(value.subarray(0, mark.length));
+}
+
+/** What the prefix of a value says that an API server has encrypted at rest. */
+export interface Encryption {
+  readonly provider: string;
+  /** The name of the key, or of the KMS plugin. */
+  readonly key: string;
+  /** The size of the encrypted data. */
+  readonly bytes: number;
+}
+
+/** Longest prefix of an encrypted value that is recognised, in bytes. */
+const encryptionPrefixMax = 512;
+
+/** Parses the prefix `k8s:enc:PROVIDER:VERSION:KEY:`; undefined for other values. */
+export function parseEncryption(value: Uint8Array): Encryption | undefined {
+  const head = asBuffer(value).toString('latin1', 0, encryptionPrefixMax);
+  const [prefix, provider = '', version = '', key = ''] = /^k8s:enc:(\w+):(v\d+):([ -9;-~]*):/.exec(head) ?? [];
+  if (prefix === undefined) return undefined;
+  return { provider: provider === 'kms' ? `kms ${version}` : provider, key, bytes: value.length - prefix.length };
 }
 
 type Json = Record<string, unknown>;
@@ -114,7 +135,11 @@ function integer(reader: Reader): number | bigint {
 }
 
 function valueOf(kind: string | number, reader: Reader): unknown {
-  if (typeof kind === 'number') return message(kind, reader, reader.messageEnd());
+  if (typeof kind === 'number') {
+    const fields = message(kind, reader, reader.messageEnd());
+    const isUnion = schema.messages[kind]?.[0]?.[3]?.includes('v') === true;
+    return isUnion ? (Object.values(fields).at(-1) ?? null) : fields;
+  }
   switch (kind) {
     case 's':
       return reader.string();

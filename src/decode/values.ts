@@ -2,16 +2,17 @@
 import { isUtf8 } from 'node:buffer';
 import { DecodeError } from '../api/proto-io.ts';
 import { utf8Text } from '../base/bytes.ts';
+import { decodeCbor, isCbor } from './cbor.ts';
 import { compactJson, indentedJson } from './json-layout.ts';
 import { checkJson, jsonOf } from './json-text.ts';
-import { decodeKubernetes, isKubernetes } from './kubernetes.ts';
+import { decodeKubernetes, type Encryption, isKubernetes, parseEncryption } from './kubernetes.ts';
 import { decodeMsgpack } from './msgpack.ts';
 import { protoDecoder } from './proto.ts';
 import { parseYaml, yamlOf } from './yaml-text.ts';
 
 export { ProtoError } from './proto.ts';
 
-export const forms = ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'proto', 'text'] as const;
+export const forms = ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'cbor', 'proto', 'text'] as const;
 export type Form = (typeof forms)[number];
 
 export function isForm(name: string): name is Form {
@@ -19,7 +20,7 @@ export function isForm(name: string): name is Form {
 }
 
 export interface Decoded {
-  readonly form: Exclude<Form, 'auto'>;
+  readonly form: Exclude<Form, 'auto'> | 'encrypted';
   /** One line of JSON, with all digits of its numbers and its fields in order. */
   json(): string;
   /** The value for people to read: text unchanged, decoded bytes without a final line end. */
@@ -41,7 +42,9 @@ export function decoderOf(form: Form, proto?: ProtoSource): Decode {
     case 'auto':
       return recognised;
     case 'kubernetes':
-      return kubernetes;
+      return (value) => storedByKubernetes(value) ?? (value[0] === 0x7b ? json : kubernetes)(value);
+    case 'cbor':
+      return cbor;
     case 'json':
       return json;
     case 'yaml':
@@ -83,6 +86,25 @@ function endedOrNot(decode: Decode): Decode {
 
 const kubernetes = endedOrNot((value) => structure('kubernetes', decodeKubernetes(value)));
 
+const cbor = endedOrNot((value) => structure('cbor', decodeCbor(value)));
+
+function encrypted(encryption: Encryption): Decoded {
+  const { provider, key, bytes } = encryption;
+  return {
+    form: 'encrypted',
+    json: () => JSON.stringify({ encrypted: encryption }),
+    text: () => `(encrypted by ${provider}, key ${key}, ${bytes} bytes)`,
+  };
+}
+
+/** Decodes the binary formats of an API server, which all have a prefix; undefined without one. */
+function storedByKubernetes(value: Uint8Array): Decoded | undefined {
+  if (isKubernetes(value)) return kubernetes(value);
+  if (isCbor(value)) return cbor(value);
+  const encryption = parseEncryption(value);
+  return encryption && encrypted(encryption);
+}
+
 function textOf(value: Uint8Array): string {
   if (!isUtf8(value)) throw new DecodeError('no text: it is no UTF-8');
   return utf8Text(value);
@@ -122,7 +144,8 @@ function first(value: Uint8Array, decoders: readonly Decode[]): Decoded | undefi
 
 /** Recognises a value by its first bytes. A single number or word counts as text. */
 function recognised(value: Uint8Array): Decoded {
-  if (isKubernetes(value)) return kubernetes(value);
+  const stored = storedByKubernetes(value);
+  if (stored !== undefined) return stored;
   if (!isUtf8(value) || value.includes(0)) {
     const content = first(value, value.length <= parsedMax ? [endedOrNot(namedMsgpack)] : []);
     if (content === undefined) throw new DecodeError('it is neither text nor of another form that is known');

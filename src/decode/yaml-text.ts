@@ -1,6 +1,6 @@
 /** Writes YAML that every program reads with the same meaning. */
 import { Document, parseAllDocuments, parseDocument, Scalar, visit } from 'yaml';
-import { DecodeError } from '../api/proto-io.ts';
+import { YamlConverter } from './yaml-content.ts';
 
 /** Unicode line ends, spaces and marks that YAML programs treat differently. */
 const unusual = /[\u0085\u00a0\u2028\u2029\ufeff]/g;
@@ -48,14 +48,9 @@ export function yamlOfJson(json: string): string {
  * Parses YAML: maps become `Map`, integers `bigint`, several documents a list. @throws DecodeError
  */
 export function parseYaml(text: string): unknown {
-  const contents = parseAllDocuments(text, { intAsBigInt: true, merge: true }).map((doc) => {
-    const [error] = doc.errors;
-    if (error !== undefined) throw new DecodeError(`no YAML: ${error.message.split('\n', 1)[0]}`, { cause: error });
-    try {
-      return doc.toJS({ mapAsMap: true }) as unknown;
-    } catch (cause) {
-      throw new DecodeError(`no YAML: ${(cause as Error).message}`, { cause });
-    }
-  });
+  // The library's own check of keys, and its conversion of aliases, take quadratic time.
+  const docs = parseAllDocuments(text, { intAsBigInt: true, merge: true, uniqueKeys: false, prettyErrors: false });
+  const converter = new YamlConverter(text);
+  const contents = docs.map((doc) => converter.convert(doc));
   return contents.length === 1 ? contents[0] : contents;
 }

@@ -13,9 +13,9 @@ export const decodeFlags: readonly FlagSpec[] = [
     name: 'decode',
     type: 'string',
     value: 'FORM',
-    usage: 'show what values say: auto, kubernetes, json, yaml, msgpack, proto or text',
+    usage: 'decode values: auto, kubernetes, json, yaml, msgpack, cbor, proto or text',
     tsetcdOnly: true,
-    complete: ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'proto', 'text'],
+    complete: ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'cbor', 'proto', 'text'],
   },
   {
     name: 'proto-file',

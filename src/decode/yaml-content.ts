@@ -1,0 +1,82 @@
+/** Converts parsed YAML to maps, lists and scalars, in time linear in the size of the result. */
+import { type Document, isAlias, isMap, isPair, isScalar, isSeq, type Pair } from 'yaml';
+import { DecodeError } from '../api/proto-io.ts';
+
+/** Deepest nesting that is accepted. */
+const depthMax = 500;
+/** Characters that aliases may add to a text, since a short one could expand without limit. */
+const aliasCharsMax = 16 * 1024 * 1024;
+/** What a value counts for that, besides its content. */
+const valueChars = 8;
+
+export class YamlConverter {
+  readonly #text: string;
+  readonly #anchors = new Map<string, { readonly content: unknown; readonly chars: number }>();
+  #chars = 0;
+  #aliasChars = 0;
+
+  /** @param text  the source of the documents, for line numbers */
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  /** @throws DecodeError */
+  convert(doc: Document): unknown {
+    const [error] = doc.errors;
+    if (error !== undefined) throw this.#invalid(error.message.split('\n', 1)[0] ?? '', { range: error.pos });
+    this.#anchors.clear();
+    return this.#content(doc.contents, 0);
+  }
+
+  #invalid(cause: string, node: unknown): DecodeError {
+    const offset = (node as { readonly range?: readonly number[] } | null)?.range?.[0] ?? 0;
+    return new DecodeError(`invalid YAML: ${cause} at line ${this.#text.slice(0, offset).split('\n').length}`);
+  }
+
+  #content(node: unknown, depth: number): unknown {
+    if (depth > depthMax) throw this.#invalid('it nests too deep', node);
+    if (isAlias(node)) {
+      const anchor = this.#anchors.get(node.source);
+      if (anchor === undefined) throw this.#invalid(`the anchor &${node.source} is not defined before its alias`, node);
+      this.#chars += anchor.chars;
+      this.#aliasChars += anchor.chars;
+      if (this.#aliasChars > aliasCharsMax) throw this.#invalid('too many aliases', node);
+      return anchor.content;
+    }
+    const before = this.#chars;
+    this.#chars += valueChars;
+    let content: unknown = null;
+    if (isScalar(node)) {
+      content = node.value;
+      this.#chars += node.source?.length ?? 0;
+    } else if (isSeq(node)) content = node.items.map((item) => this.#content(item, depth + 1));
+    else if (isMap(node)) content = this.#map(node.items, depth + 1);
+    else if (isPair(node)) content = this.#map([node], depth + 1);
+    const name = (node as { readonly anchor?: string } | null)?.anchor;
+    if (name !== undefined) this.#anchors.set(name, { content, chars: this.#chars - before });
+    return content;
+  }
+
+  #map(pairs: readonly Pair[], depth: number): Map<unknown, unknown> {
+    const map = new Map<unknown, unknown>();
+    const own = new Set<unknown>();
+    for (const pair of pairs) {
+      const [key, value] = [this.#content(pair.key, depth), this.#content(pair.value, depth)];
+      // The parser turns the merge key `<<` into a symbol.
+      if (typeof key === 'symbol') this.#merge(map, value, pair.key);
+      else if (own.has(key)) throw this.#invalid('map keys must be unique', pair.key);
+      else {
+        own.add(key);
+        map.set(key, value);
+      }
+    }
+    return map;
+  }
+
+  #merge(map: Map<unknown, unknown>, sources: unknown, node: unknown): void {
+    for (const source of Array.isArray(sources) ? (sources as unknown[]) : [sources]) {
+      if (!(source instanceof Map)) throw this.#invalid('only maps can be merged', node);
+      for (const [key, value] of source as Map<unknown, unknown>) if (!map.has(key)) map.set(key, value);
+    }
+  }
+}
