@@ -43,16 +43,11 @@ if (face === 'test') {
 } else if (face === 'check') {
   const { runCheck } = await import('./check.mjs');
   await runCheck();
-} else if (face === 'cluster') {
-  if (process.env.INIT_CWD) process.chdir(process.env.INIT_CWD);
-  const { runCluster } = await import('./cluster.mjs');
-  await runCluster(rest);
 } else {
   // npm runs scripts in the package's folder; the data directory belongs where the user stands.
   if (process.env.INIT_CWD) process.chdir(process.env.INIT_CWD);
-  const wantsLog = process.env.ETCD_LOG_LEVEL !== undefined || rest.some((arg) => /^--?(log-level|config-file|help)\b/.test(arg));
-  // Somebody who looks at the terminal wants the line that says where the member is, not the forty before it.
-  const quiet = face === 'server' && process.stderr.isTTY && !wantsLog ? ['--log-level=warn'] : [];
-  process.argv = [process.argv[0], join(top, 'bin/tsetcd'), face, ...quiet, ...rest];
+  // `npm run cluster` keeps its data, and also takes the first port as --base. Later flags override these.
+  const cluster = ['dev', '--members=3', '--proxy', '--dir=cluster.etcd', ...rest.map((arg) => arg.replace(/^--base(?==|$)/, '--port'))];
+  process.argv = [process.argv[0], join(top, 'bin/tsetcd'), ...(face === 'cluster' ? cluster : [face, ...rest])];
   createRequire(import.meta.url)(join(top, 'bin/tsetcd'));
 }

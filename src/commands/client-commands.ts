@@ -27,6 +27,7 @@ import { find } from './data/find.ts';
 import { history } from './data/history.ts';
 import { importKeys } from './data/import.ts';
 import { rollback, undelete } from './data/rollback.ts';
+import { dev } from './dev/dev.ts';
 import { server, util } from './faces.ts';
 import { rootOf } from './frequent-commands.ts';
 import { compaction } from './kv/compaction.ts';
@@ -100,6 +101,7 @@ export const root = rootOf([
   shell,
   ui,
   version,
+  dev,
   server,
   util,
   complete,

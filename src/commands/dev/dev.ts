@@ -1,0 +1,53 @@
+import type { CommandSpec } from '../cli/spec.ts';
+import { badArgs } from '../process/exit.ts';
+
+const membersMax = 9;
+const portMax = 65_535;
+
+export const dev: CommandSpec = {
+  name: 'dev',
+  args: '',
+  group: 'Other programs in this one',
+  tsetcdOnly: true,
+  summary: 'Run a throw-away cluster on this machine',
+  about: [
+    'Starts a cluster on 127.0.0.1, without TLS or users, and prints how to connect. Ctrl-C stops it and deletes its data. Each member is a process of its own, so you can kill one and watch the others continue.',
+    'The first member listens for clients on --port and for peers on the next port; the other members and the proxy follow. Without --port and --dir, free ports are chosen if those from 2379 on are taken.',
+  ],
+  examples: [
+    { command: 'dev', about: 'one member' },
+    { command: 'dev --members 3 --ui --import seed.yaml', about: 'three members with some keys, and the console' },
+  ],
+  flags: [
+    { name: 'dir', type: 'string', value: 'DIR', usage: 'keep data and logs in this directory, and reuse them', complete: 'files' },
+    {
+      name: 'import',
+      type: 'string',
+      value: 'FILE',
+      usage: 'write the keys of a file, in any format that `import` reads',
+      complete: 'files',
+    },
+    { name: 'members', type: 'int', default: '1', usage: `number of members, at most ${membersMax}` },
+    { name: 'port', type: 'int', default: '2379', value: 'PORT', usage: 'client port of the first member; 0 chooses free ports' },
+    { name: 'proxy', type: 'bool', usage: 'also run a gRPC proxy' },
+    { name: 'ui', type: 'bool', usage: 'also serve the console, and print its address' },
+  ],
+  async run({ args, flags, program }) {
+    if (args.length > 0) throw badArgs('dev command accepts no arguments');
+    const [members, port] = [flags.int('members'), flags.int('port')];
+    if (members < 1 || members > membersMax) throw badArgs(`--members must be a number from 1 to ${membersMax}`);
+    if (port < 0 || port + 2 * members > portMax) throw badArgs(`--port must be a number from 0 to ${portMax - 2 * members}`);
+    if (port === 0 && flags.given('dir')) throw badArgs('--dir needs a fixed --port, since members store the addresses of their peers');
+    const { runDev } = await import('./run-dev.ts');
+    return runDev({
+      members,
+      port,
+      isPortFixed: flags.given('port') || flags.given('dir'),
+      dir: flags.given('dir') ? flags.string('dir') : undefined,
+      importFile: flags.given('import') ? flags.string('import') : undefined,
+      proxy: flags.bool('proxy'),
+      ui: flags.bool('ui'),
+      env: program.env,
+    });
+  },
+};

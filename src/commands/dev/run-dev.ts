@@ -1,0 +1,210 @@
+/** Runs a local cluster until a signal arrives, and removes it. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
+import { constants, tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { counted } from '../cli/words.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+import { ioText } from '../process/io-text.ts';
+import { stderr, stdout } from '../process/output.ts';
+import { programAsTyped } from '../process/program-name.ts';
+import { type Child, Children } from './children.ts';
+import { choosePorts } from './ports.ts';
+
+/** How long the cluster may take to serve, and the pause between health checks, ms. */
+const readyMsMax = 120_000;
+const checkPauseMs = 50;
+const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+export interface DevOptions {
+  readonly members: number;
+  readonly port: number;
+  readonly isPortFixed: boolean;
+  /** Where data is kept; undefined for a temporary directory. */
+  readonly dir: string | undefined;
+  readonly importFile: string | undefined;
+  readonly proxy: boolean;
+  readonly ui: boolean;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+interface Service {
+  readonly child: Child;
+  /** `HOST:PORT` for clients. */
+  readonly address: string;
+}
+
+function isHealthy(address: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const request = get(`http://${address}/health`, { agent: false, timeout: 1000 }, (response) =>
+      resolve(response.resume().statusCode === 200),
+    );
+    request.on('error', () => resolve(false));
+    request.on('timeout', () => request.destroy());
+  });
+}
+
+class DevCluster {
+  readonly #options: DevOptions;
+  readonly #dir: string;
+  readonly #children: Children;
+  readonly #members: Service[] = [];
+  #proxy: Service | undefined;
+  #consoleUrl: string | undefined;
+  #isStopping = false;
+
+  constructor(options: DevOptions, dir: string) {
+    this.#options = options;
+    this.#dir = dir;
+    this.#children = new Children(dir, options.env);
+  }
+
+  get #endpoints(): string {
+    return this.#members.map(({ address }) => address).join(',');
+  }
+
+  /** Starts everything, prints how to connect, and reports exits. @throws CommandError */
+  async run(ports: readonly number[]): Promise<never> {
+    const { importFile, proxy, ui } = this.#options;
+    const addresses = ports.map((port) => `127.0.0.1:${port}`);
+    this.#startMembers(addresses);
+    await this.#untilHealthy(this.#members);
+    if (importFile !== undefined) await this.#import(importFile);
+    if (proxy) await this.#startProxy(addresses.at(-1) ?? '');
+    if (ui) await this.#startConsole();
+    stdout(this.#instructions());
+    await Promise.all(this.#members.map(({ child }) => this.#reportExit(child)));
+    throw new CommandError(ExitCode.Error, 'all members have exited');
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    const isTemporary = this.#options.dir === undefined;
+    await this.#children.stop(isTemporary ? 'SIGKILL' : 'SIGTERM');
+    if (isTemporary) rmSync(this.#dir, { recursive: true, force: true });
+  }
+
+  #start(...args: Parameters<Children['start']>): Child {
+    if (this.#isStopping) throw new CommandError(ExitCode.Interrupted, '');
+    return this.#children.start(...args);
+  }
+
+  #startMembers(addresses: readonly string[]): void {
+    const members = Array.from({ length: this.#options.members }, (_, i) => ({
+      name: `m${i + 1}`,
+      address: addresses[2 * i] ?? '',
+      peerUrl: `http://${addresses[2 * i + 1]}`,
+    }));
+    for (const { name, address, peerUrl } of members) {
+      const child = this.#start(name, [
+        'server',
+        `--name=${name}`,
+        `--data-dir=${join(this.#dir, name)}`,
+        `--listen-client-urls=http://${address}`,
+        `--advertise-client-urls=http://${address}`,
+        `--listen-peer-urls=${peerUrl}`,
+        `--initial-advertise-peer-urls=${peerUrl}`,
+        `--initial-cluster=${members.map((member) => `${member.name}=${member.peerUrl}`).join(',')}`,
+      ]);
+      this.#members.push({ child, address });
+    }
+  }
+
+  async #import(file: string): Promise<void> {
+    const args = ['import', `--endpoints=${this.#endpoints}`, '--overwrite', '--yes', '--', file];
+    const status = await this.#start('import', args, () => 'inherit').exited;
+    // The command has printed the reason.
+    if (status !== 0) throw new CommandError(typeof status === 'number' ? status : ExitCode.Error, '');
+  }
+
+  async #startProxy(address: string): Promise<void> {
+    const flags = [`--endpoints=${this.#endpoints}`, `--listen-addr=${address}`, `--advertise-client-url=${address}`];
+    this.#proxy = { child: this.#start('proxy', ['grpc-proxy', 'start', ...flags]), address };
+    await this.#untilHealthy([this.#proxy]);
+    void this.#reportExit(this.#proxy.child);
+  }
+
+  async #startConsole(): Promise<void> {
+    const child = this.#start('ui', ['ui', `--endpoints=${this.#endpoints}`], (log) => ['ignore', 'pipe', log]);
+    const url = new Promise<string>((resolve) => child.process.stdout?.once('data', (line: Buffer) => resolve(line.toString().trim())));
+    this.#consoleUrl = await Promise.race([url, this.#failure(child)]);
+    void this.#reportExit(child);
+  }
+
+  /** Rejects when the process exits, with the last line of its log, which may be deleted soon. */
+  async #failure({ name, exited }: Child): Promise<never> {
+    const status = await exited;
+    const last = this.#isStopping ? '' : readFileSync(this.#children.logFile(name), 'utf8').trimEnd().split('\n').at(-1);
+    throw new CommandError(ExitCode.Error, `${name} did not start (${status}): ${last}`);
+  }
+
+  async #untilHealthy(services: readonly Service[]): Promise<void> {
+    const deadline = performance.now() + readyMsMax;
+    const check = async ({ child, address }: Service): Promise<void> => {
+      while (!this.#isStopping && !(await isHealthy(address))) {
+        if (performance.now() > deadline)
+          throw new CommandError(ExitCode.Error, `${child.name} is not healthy after ${readyMsMax / 1000} s`);
+        await sleep(checkPauseMs);
+      }
+    };
+    await Promise.race([Promise.all(services.map(check)), ...services.map(({ child }) => this.#failure(child))]);
+  }
+
+  async #reportExit({ name, exited }: Child): Promise<void> {
+    const status = await exited;
+    if (!this.#isStopping) stderr(`${name} exited (${status}); its log is ${this.#children.logFile(name)}\n`);
+  }
+
+  #instructions(): string {
+    const { members, dir } = this.#options;
+    const program = programAsTyped();
+    const services = [...this.#members, ...(this.#proxy === undefined ? [] : [this.#proxy])];
+    const verb = services.length === 1 ? 'serves' : 'serve';
+    return [
+      `${counted(members, 'member')}${this.#proxy === undefined ? '' : ' and a proxy'} ${verb}; data and logs are in ${this.#dir}`,
+      '',
+      ...services.map(({ child, address }) => `  ${child.name.padEnd(7)} ${address}  (pid ${child.process.pid})`),
+      ...(this.#consoleUrl === undefined ? [] : [`  console ${this.#consoleUrl}`]),
+      '',
+      'In another terminal:',
+      '',
+      `  export ETCDCTL_ENDPOINTS=${this.#endpoints}`,
+      `  ${program} put greeting hello`,
+      `  ${program} get --prefix`,
+      `  ${program} endpoint status -w table`,
+      '',
+      ...(members < 3 ? [] : [`Kill a member and see the others continue: kill -9 ${this.#members[0]?.child.process.pid}`]),
+      `Ctrl-C ends all of them and ${dir === undefined ? 'deletes' : 'keeps'} the data.`,
+      '',
+    ].join('\n');
+  }
+}
+
+/** @throws CommandError */
+function makeDirectory(dir: string | undefined): string {
+  try {
+    if (dir === undefined) return mkdtempSync(join(tmpdir(), 'tsetcd-dev-'));
+    mkdirSync(dir, { recursive: true });
+    return resolve(dir);
+  } catch (error) {
+    throw new CommandError(ExitCode.IO, ioText(error));
+  }
+}
+
+/** Resolves with the exit status of a process that the signal ended. @throws CommandError */
+export async function runDev(options: DevOptions): Promise<number> {
+  const ports = await choosePorts(2 * options.members + (options.proxy ? 1 : 0), { first: options.port, isFixed: options.isPortFixed });
+  let onSignal: (name: NodeJS.Signals) => void = () => undefined;
+  const signaled = new Promise<number>((resolve) => (onSignal = (name) => resolve(128 + constants.signals[name])));
+  // The handlers stay until the end, so that a second Ctrl-C does not leave data behind.
+  for (const name of stopSignals) process.on(name, onSignal);
+  let cluster: DevCluster | undefined;
+  try {
+    cluster = new DevCluster(options, makeDirectory(options.dir));
+    return await Promise.race([signaled, cluster.run(ports)]);
+  } finally {
+    await cluster?.stop();
+    for (const name of stopSignals) process.off(name, onSignal);
+  }
+}

@@ -1,0 +1,8 @@
+/** Names this program in commands that are printed for the user to type. */
+import { relative } from 'node:path';
+
+/** A path if the program lies below the working directory, as in a clone; otherwise `tsetcd`. */
+export function programAsTyped(): string {
+  const path = relative('', process.argv[1] ?? 'tsetcd');
+  return path.startsWith('..') ? 'tsetcd' : path.includes('/') ? `./${path}` : path;
+}
