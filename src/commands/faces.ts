@@ -13,6 +13,7 @@ export const server: CommandSpec = {
   summary: 'Run a member of a cluster',
   about: [
     'Runs a member with the flags, variables and configuration file of etcd; without flags a cluster of one, with its data in `default.etcd` and clients on port 2379. `server --help` lists the flags.',
+    'At a terminal it prints a summary, then the log as text. With --log-format=json, or when the log is redirected, it writes the JSON lines of etcd.',
   ],
   examples: [
     { command: 'server', about: 'a member to try things with' },

@@ -5,7 +5,7 @@ import { fileText } from '../../base/file-text.ts';
 import { errnoText } from '../../base/errno-text.ts';
 import { readFileSync, writeSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { basename, relative } from 'node:path';
+import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { CorruptError } from '../../store/backend.ts';
 import type { LogFields, LogRotation } from '../../base/log.ts';
@@ -43,6 +43,7 @@ import { WalError } from '../../server/wal/errors.ts';
 import { headerTraceLine, setHeaderTrace, wantsHeaderTrace } from '../../wire/header-trace.ts';
 import { extendStart, listenText, notifyInit, takenText } from '../process/daemon.ts';
 import { JoinError } from './join-error.ts';
+import { readableSink, readyText, summaryText } from './terminal-log.ts';
 
 /**
  * Size of libuv's thread pool, which looks up names and writes the store and the log. With a
@@ -60,7 +61,7 @@ export async function runServer(program: string, argv: readonly string[], env: N
     cpus: availableParallelism(),
     argv: [process.argv[1] ?? 'etcd', ...process.argv.slice(2)],
   };
-  const { options, log, config } = await configure(program, argv, env, runtime.argv);
+  const { options, log, config, onReady } = await configure(program, argv, env, runtime.argv);
   if (options.values.get('help') === true || options.values.get('h') === true) {
     process.stdout.write(helpText(program));
     process.exit(0);
@@ -135,6 +136,7 @@ export async function runServer(program: string, argv: readonly string[], env: N
     startupFailure(log, error, called);
   }
   notifyInit(log, env);
+  onReady?.();
   if (called !== 'etcd' && isatty(2)) process.stderr.write(`\n${readyText(described.advertiseClientUrls)}\n\n`);
 }
 
@@ -204,19 +206,32 @@ function partsOf(
   };
 }
 
+/** After this time, a person is told why the member is not ready yet, ms. */
+const quietStartMs = 5000;
+
+/** Whether a person reads the log: it goes to a terminal, and no format was asked for. */
+function isForPerson(program: string, { given, values }: Options): boolean {
+  const outputs = values.get('log-outputs') as readonly string[];
+  return program !== 'etcd' && isatty(2) && !given.has('log-format') && outputs.every((output) => /^(default|stderr)$/.test(output));
+}
+
 /**
- * Tells a user at the terminal that the member is ready and what to do next, which the log does not
- * say plainly.
+ * Prints the summary in place of the start's info lines, unless a level was asked for. Returns the
+ * function that resumes them.
  */
-function readyText(urls: readonly string[]): string {
-  const [url = ''] = urls;
-  const path = relative('', process.argv[1] ?? 'tsetcd');
-  const program = path.startsWith('..') ? 'tsetcd' : path.includes('/') ? `./${path}` : path;
-  const usual = /^http:\/\/(localhost|127\.0\.0\.1):2379$/.test(url);
-  const example = url.startsWith('https:')
-    ? ''
-    : ` Try in another terminal: ${program}${usual ? '' : ` --endpoints ${url}`} put greeting hello`;
-  return `The member is ready at ${url}; Ctrl-C ends it.${example}`;
+function summarizeStart(log: HostLog, config: ServerConfig, { given }: Options): () => void {
+  process.stderr.write(summaryText(config));
+  if (given.has('log-level')) return () => undefined;
+  log.level = 'warn';
+  const resume = (): void => {
+    clearTimeout(timer);
+    if (log.level === 'warn') log.level = config.logLevel as LogLevel;
+  };
+  const timer = setTimeout(() => {
+    resume();
+    log.info('still starting: reading the data, or waiting for a majority of the members');
+  }, quietStartMs).unref();
+  return resume;
 }
 
 /** How long a stop waits for an unfinished start, so that it can end normally, ms. */
@@ -278,6 +293,7 @@ interface Configured {
   readonly options: Options;
   readonly log: HostLog;
   readonly config: BuiltConfig;
+  readonly onReady?: (() => void) | undefined;
 }
 
 /**
@@ -286,7 +302,13 @@ interface Configured {
  */
 async function configure(program: string, words: readonly string[], env: NodeJS.ProcessEnv, args: readonly string[]): Promise<Configured> {
   const argv = words.filter((w) => w !== '--check-config');
-  const fallback = createLog({ level: 'info', format: 'json', sinks: [openSink('default')] });
+  const namesFormat = env.ETCD_LOG_FORMAT !== undefined || argv.some((a) => /^--?log-format(=|$)/.test(a));
+  const isReadable = program !== 'etcd' && isatty(2) && !namesFormat;
+  const fallback = createLog({
+    level: 'info',
+    format: 'json',
+    sinks: [isReadable ? readableSink(openSink('default')) : openSink('default')],
+  });
   const usesFile = (env.ETCD_CONFIG_FILE ?? '') !== '' || argv.some((a) => /^--?config-file(=|$)/.test(a));
   const yaml = usesFile ? await import('../../server/config/yaml-text.ts') : undefined;
   let options: Options;
@@ -324,12 +346,13 @@ async function configure(program: string, words: readonly string[], env: NodeJS.
       process.stdout.write(explainConfig(options, { argv, env }));
       process.exit(0);
     }
-    log = openConfiguredLog(options) ?? fallback;
+    log = openConfiguredLog(options, isForPerson(program, options)) ?? fallback;
     const towards = await hostTowards(options);
     const config = buildConfig(options, () => towards ?? defaultHost());
+    const onReady = isForPerson(program, options) ? summarizeStart(log, config.config, options) : undefined;
     for (const r of config.remarks) log[r.level](r.message, r.fields);
     log.info('Running: ', { args });
-    return { options, log, config };
+    return { options, log, config, onReady };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     configFailure(log, error, program, args);
@@ -346,7 +369,7 @@ async function hostTowards({ values }: Options): Promise<string | undefined> {
  * Undefined when the values are invalid; later checks report that on the fallback log.
  * @throws ConfigError when an output cannot be opened
  */
-function openConfiguredLog(options: Options): HostLog | undefined {
+function openConfiguredLog(options: Options, isReadable: boolean): HostLog | undefined {
   const level = logLevelOf(options.values.get('log-level') as string);
   const format = options.values.get('log-format') as string;
   const outputs = options.values.get('log-outputs') as readonly string[];
@@ -368,7 +391,7 @@ function openConfiguredLog(options: Options): HostLog | undefined {
       throw new ConfigError('verify', `open sink ${JSON.stringify(output)}: open ${output}: ${fileWords(error)}`);
     }
   }
-  return createLog({ level: level as LogLevel, format, sinks });
+  return createLog({ level: level as LogLevel, format, sinks: isReadable ? sinks.map(readableSink) : sinks });
 }
 
 /** Go's message for a file that cannot be opened. */

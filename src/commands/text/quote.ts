@@ -68,15 +68,24 @@ export function fromBytes(bytes: Uint8Array): string {
   return out + b.utf8Slice(start, b.length);
 }
 
-/** Control characters except tab and newline, DEL, and the C1 control characters in UTF-8. */
-const controls = /[\0-\x08\x0b-\x1f\x7f]|\xc2[\x80-\x9f]/g;
+/**
+ * Control characters except tab and newline, DEL, and the C1 controls in UTF-8; or, in the group, a
+ * character that only contains bytes of the C1 range. Such a byte on its own is a control, too.
+ */
+const controls =
+  /[\0-\x08\x0b-\x1f\x7f-\x9f]|\xc2[\x80-\x9f]|([\xc3-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3})/g;
 
 /**
  * Bytes for a terminal: control characters, which could move the cursor or change settings, are
  * shown like `\\x1b`. Pipes get the bytes unchanged.
  */
 export function forTerminal(bytes: Uint8Array): Uint8Array {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  const safe = text.replace(controls, (c) => [...c].map((one) => `\\x${one.charCodeAt(0).toString(16).padStart(2, '0')}`).join(''));
+  const text = asBuffer(bytes).toString('latin1');
+  const safe = text.replace(controls, (match, character?: string) => character ?? hexText(Buffer.from(match, 'latin1')));
   return safe === text ? bytes : Buffer.from(safe, 'latin1');
+}
+
+/** `forTerminal` for a text. */
+export function terminalText(text: string): string {
+  return asBuffer(forTerminal(toBytes(text))).toString('utf8');
 }
