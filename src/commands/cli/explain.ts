@@ -1,11 +1,12 @@
 /** Explains an error in one line, with something to try. */
 import { Code, RpcError } from '../../api/status.ts';
 import { reasonOf } from '../../client/errors.ts';
-import type { CommandError } from '../process/exit.ts';
+import { type CommandError, ExitCode } from '../process/exit.ts';
 import { nowhere } from './client-options.ts';
 import type { Invocation } from './invocation.ts';
 import { logLine } from '../process/log-line.ts';
 import { stderr } from '../process/output.ts';
+import { usageHint } from './usage-hints.ts';
 
 const byReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
@@ -35,10 +36,27 @@ export function explain(error: CommandError, inv: Invocation): string | undefine
   const cause = error.cause;
   // Errors of the offline tools have their own hints.
   if (cause instanceof Error && 'hint' in cause) return typeof cause.hint === 'string' ? cause.hint : undefined;
+  if (error.exit === ExitCode.BadArgs) return usageHint(error.message, { command: inv.path.spec.name, args: inv.args });
   if (!(cause instanceof RpcError)) return undefined;
   const reason = byReason[reasonOf(cause.status)];
   if (reason !== undefined) return reason;
-  return unreachable(cause, inv.flags.has('endpoints') ? inv.flags.strings('endpoints').join(', ') : '', inv.commandTimeoutMs);
+  const endpoints = inv.flags.has('endpoints') ? inv.flags.strings('endpoints') : [];
+  const why = unreachable(cause, endpoints.join(', '), inv.commandTimeoutMs);
+  const mistake = inv.showsHints ? endpoints.map(endpointMistake).find((text) => text !== undefined) : undefined;
+  return why === undefined || mistake === undefined ? why : `${why}\nhint: ${mistake}`;
+}
+
+/** What is probably wrong with an endpoint that did not answer; undefined if it looks right. */
+export function endpointMistake(endpoint: string): string | undefined {
+  const text = endpoint.trim();
+  if (text === '' || text.startsWith('unix')) return undefined;
+  if (/[\s;]/.test(text)) return 'separate endpoints with commas: --endpoints=A,B';
+  if (/^[\w.-]+=/.test(text)) return 'an endpoint is a client URL without a member name, unlike the entries of --initial-cluster';
+  if (/^\d+$/.test(text)) return `an endpoint needs a host: 127.0.0.1:${text}`;
+  if (/^(?!https?:)\w+:\/\/|^https?(:\/?[^/\d]|\/)/.test(text)) return 'an endpoint is HOST:PORT, http://HOST:PORT or https://HOST:PORT';
+  const port = /:(\d+)(\/.*)?$/.exec(text)?.[1];
+  if (port === undefined) return `${text} has no port: the usual client port is 2379`;
+  return port === '2380' ? '2380 is the usual peer port; clients use 2379' : undefined;
 }
 
 /**

@@ -2,6 +2,7 @@
  * A running command: its arguments and flags, and a client and printer that are created when first
  * needed.
  */
+import { isatty } from 'node:tty';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { Init } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
@@ -87,6 +88,11 @@ export class Invocation {
    */
   get isTsetcd(): boolean {
     return this.programName !== 'etcdctl' && this.programName !== 'etcdutl';
+  }
+
+  /** Whether a person reads the output, so that hints help and cannot confuse a script. */
+  get showsHints(): boolean {
+    return this.isTsetcd && isatty(1) && isatty(2);
   }
 
   /**

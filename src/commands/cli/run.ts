@@ -45,6 +45,7 @@ export async function runTree(program: Program, argv: readonly string[]): Promis
     const names = own === undefined ? error.suggestions : [own];
     const near = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((s) => `\t${s}\n`).join('')}`;
     stderr(`Error: ${error.message}${near}\nRun '${name} --help' for usage.\n`);
+    if (/:\d+,?$/.test(error.word)) tell(program, 'separate endpoints with commas and no spaces: --endpoints=A,B');
     return ExitCode.Error;
   }
   const { path } = found;
@@ -63,6 +64,9 @@ export async function runTree(program: Program, argv: readonly string[]): Promis
       const code = await misuse(error.message);
       if (path.spec.args?.includes('-- command') === true && flags.args.length > 1 && !found.argv.includes('--'))
         suggest(program, [`${pathText(name, path)} ${flags.args[0]} -- ${flags.args.slice(1).join(' ')} …`]);
+      const { usageHint } = await import('./usage-hints.ts');
+      const hint = usageHint(error.message, { command: path.spec.name, args: flags.args });
+      if (hint !== undefined) tell(program, hint);
       const [, typed] = /^unknown flag: --(.+)$/.exec(error.message) ?? [];
       if (typed !== undefined)
         suggest(
@@ -108,10 +112,13 @@ function near(specs: readonly FlagSpec[], typed: string): string[] {
   return specs.filter((f) => f.hidden !== true && (editDistance(typed, f.name) <= 2 || f.name.startsWith(typed))).map((f) => f.name);
 }
 
-/** Suggests commands to a person. Scripts get only etcdctl's message. */
-function suggest({ name }: Program, names: readonly string[]): void {
-  if (names.length === 0 || name === 'etcdctl' || name === 'etcdutl' || !isatty(2)) return;
-  stderr(`hint: did you mean ${names.join(' or ')}?\n`);
+/** Prints a hint for a person. Scripts get only etcdctl's message. */
+function tell({ name }: Program, hint: string): void {
+  if (name !== 'etcdctl' && name !== 'etcdutl' && isatty(2)) stderr(`hint: ${hint}\n`);
+}
+
+function suggest(program: Program, names: readonly string[]): void {
+  if (names.length > 0) tell(program, `did you mean ${names.join(' or ')}?`);
 }
 
 function argumentsWrong(path: CommandPath, flags: Flags, program: string): string | undefined {

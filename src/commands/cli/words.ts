@@ -25,13 +25,26 @@ export function splitLine(line: string): string[] {
   });
 }
 
+/** The index at which each word of `splitLine` begins. */
+export function wordStarts(line: string): number[] {
+  return Array.from(line.matchAll(words), (match) => match.index);
+}
+
+/** The index of the first quote without a partner, which `splitLine` would drop; -1 if there is none. */
+export function unclosedQuoteAt(line: string): number {
+  return line.replace(words, (word) => ' '.repeat(word.length)).search(/["']/);
+}
+
 /** Unicode whitespace, as Go's trim and scan functions define it. */
 export const goSpace = '\\t-\\r \\u0085\\u00a0\\u1680\\u2000-\\u200a\\u2028\\u2029\\u202f\\u205f\\u3000';
-const outerSpace = new RegExp(`^[${goSpace}]+|[${goSpace}]+$`, 'g');
+const space = new RegExp(`[${goSpace}]`);
 
-/** Removes whitespace at both ends of a line. */
+/** Removes whitespace at both ends of a line. A pattern for that would take quadratic time. */
 export function trimLine(line: string): string {
-  return line.replace(outerSpace, '');
+  let [start, end] = [0, line.length];
+  while (start < end && space.test(line.charAt(start))) start++;
+  while (start < end && space.test(line.charAt(end - 1))) end--;
+  return line.slice(start, end);
 }
 
 const simple: Readonly<Record<string, number>> = { a: 7, b: 8, t: 9, n: 10, v: 11, f: 12, r: 13, '\\': 92, '"': 34 };

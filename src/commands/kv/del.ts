@@ -10,7 +10,7 @@ import { stderr } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counted } from '../cli/words.ts';
 import { printable, quote } from '../text/quote.ts';
-import { checkSpanFlags, keyRange } from './keys.ts';
+import { checkSpanFlags, explainNoMatch, keyRange } from './keys.ts';
 import { ifRevision, writeIf } from './put.ts';
 
 /** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */
@@ -85,8 +85,11 @@ export const del: CommandSpec = {
     const look = async (): Promise<Seen> => (seen = await outlook(inv, request));
     if (!(await mayProceed(inv, look, { weight: one ? 'small' : 'usual' }))) return;
     if (seen !== undefined && !inv.flags.given('if-rev')) inv.print('del', await deleteSeen(inv, request, seen));
-    else if (!inv.flags.has('if-rev') || !inv.flags.given('if-rev')) inv.print('del', await inv.call(KV.deleteRange, request));
-    else {
+    else if (!inv.flags.has('if-rev') || !inv.flags.given('if-rev')) {
+      const answer = await inv.call(KV.deleteRange, request);
+      inv.print('del', answer);
+      if (answer.deleted === 0) await explainNoMatch(inv);
+    } else {
       if (!one) throw badArgs('--if-rev is about one key');
       const { responses } = await writeIf(inv, request.key ?? new Uint8Array(0), inv.flags.int('if-rev'), { requestDeleteRange: request });
       const [answer] = responses;

@@ -16,7 +16,7 @@ import { quote } from '../text/quote.ts';
 import type { RangeHead, RangeSink } from '../printers/kinds.ts';
 import type { Printer } from '../printers/printer.ts';
 import { chosenOutput, outputFlags } from './chosen-output.ts';
-import { checkSpanFlags, keyRange } from './keys.ts';
+import { checkSpanFlags, explainNoMatch, keyRange, reportExtraWords } from './keys.ts';
 import { bytesOf, isDivisible, rangeParts, streamed, type RangePart, type RangeReader } from './range-parts.ts';
 
 const targets: Readonly<Record<string, number>> = {
@@ -139,9 +139,9 @@ export const get: CommandSpec = {
   group: 'Key-value commands',
   summary: 'Read a key, or a range of keys',
   about: [
-    'Prints the pairs of one key, of the keys in [key, range_end), of all keys with a prefix, or of all keys from one on: the key on one line, its value on the next.',
+    'Prints the pairs of one key, of the keys in [key, range_end), of all keys with a prefix, or of all keys from one on: the key on one line, its value on the next. With --prefix and no key, tsetcd prints all keys.',
     'A read is linearizable unless --consistency=s: it sees every write that was acknowledged before it began.',
-    'With --decode values are shown by what they say: objects of Kubernetes, MessagePack and protobuf (with --proto-file) as YAML, JSON with a line for each item, and in the JSON and YAML formats all of them as parts of the answer. In CSV an apostrophe stands before what a spreadsheet would run, and `base64:` before bytes that are no text.',
+    'With --decode values are shown by what they say: objects of Kubernetes, MessagePack, CBOR and protobuf (with --proto-file) as YAML, JSON with a line for each item, and in the JSON and YAML formats all of them as parts of the answer. In CSV an apostrophe stands before what a spreadsheet would run, and `base64:` before bytes that are no text.',
     'A --jsonpath or --template works on what `-w json --utf8` prints. Templates know fields, variables, if, with, range, and, or, not, eq, ne, lt, le, gt, ge, len, index, print, println, printf, json, base64decode and exists. What one path or range over .kvs says of each key is printed as they come; for anything else the keys must fit into memory.',
   ],
   examples: [
@@ -185,17 +185,22 @@ export const get: CommandSpec = {
   ],
   complete: ['keys'],
   async run(inv) {
-    const request = { ...getRequest(inv.flags, inv.args), ...(await pastRevision(inv)) };
+    const isAll = inv.isTsetcd && inv.args.length === 0 && inv.flags.bool('prefix');
+    const request = { ...getRequest(inv.flags, isAll ? [''] : inv.args), ...(await pastRevision(inv)) };
+    reportExtraWords(inv, inv.args.slice(2));
     const chosen = await chosenOutput(inv);
     if (inv.flags.has('raw') && inv.flags.bool('raw')) {
       if (chosen !== undefined) throw badArgs('--raw prints the bytes as they are, and nothing can be chosen of them');
       return raw(inv, request);
     }
     let sink: RangeSink | undefined;
+    let count = 0;
     for await (const { head, kvs } of parts(inv, request)) {
       sink ??= await open(inv, head, chosen);
       sink.pairs(kvs);
+      count = head.count;
     }
     sink?.end();
+    if (count === 0 && request.revision === 0) await explainNoMatch(inv);
   },
 };

@@ -2,7 +2,9 @@
 import { prefixEnd } from '../../base/bytes.ts';
 import { badArgs } from '../process/exit.ts';
 import type { Flags } from '../cli/flags.ts';
-import { toBytes } from '../text/quote.ts';
+import type { Invocation } from '../cli/invocation.ts';
+import { stderr } from '../process/output.ts';
+import { quote, toBytes } from '../text/quote.ts';
 
 const zero = new Uint8Array(1);
 const none = new Uint8Array(0);
@@ -37,4 +39,23 @@ export function keyRange(flags: Flags, args: readonly string[]): KeyRange {
 /** All keys with a prefix; with the empty one, all keys. */
 export function prefixRange(prefix: Uint8Array): KeyRange {
   return prefix.length === 0 ? { key: zero, rangeEnd: zero } : { key: prefix, rangeEnd: prefixEnd(prefix) };
+}
+
+/**
+ * etcdctl silently ignores the words after the second argument of `put` and `get`, which usually are
+ * the rest of an unquoted value. They are an error in `shell` and a warning elsewhere.
+ * @throws CommandError
+ */
+export function reportExtraWords(inv: Invocation, words: readonly string[]): void {
+  const [first] = words;
+  if (first === undefined || !inv.isTsetcd) return;
+  const what = `${quote(first)}${words.length > 1 ? ` and ${words.length - 1} more` : ''}`;
+  const advice = 'put a key or a value that contains spaces in quotes';
+  if (inv.program.shell === undefined) stderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
+  else if (!first.startsWith('#')) throw badArgs(`unexpected argument ${what}: ${advice}`);
+}
+
+/** Gives a person a hint if the command matched no key for a likely reason. */
+export async function explainNoMatch(inv: Invocation): Promise<void> {
+  if (inv.showsHints) await (await import('./key-hints.ts')).hintAtNoMatch(inv);
 }

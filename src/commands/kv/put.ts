@@ -10,10 +10,11 @@ import { mayBeDone } from '../../client/retry.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import type { Flags } from '../cli/flags.ts';
 import type { Invocation } from '../cli/invocation.ts';
-import { stdin } from '../process/output.ts';
+import { stderr, stdin } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { parsed, parseInt64 } from '../text/go-numbers.ts';
 import { toBytes } from '../text/quote.ts';
+import { reportExtraWords } from './keys.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
 function fileValue(flags: Flags, args: readonly string[]): Uint8Array | undefined {
@@ -110,6 +111,7 @@ export const put: CommandSpec = {
   summary: 'Write one key',
   about: [
     'Writes a value under a key, as one new revision of the store. Without a value argument the value is read from standard input.',
+    'Put a value with spaces in quotes. Further arguments are ignored with a warning; in `shell` they are an error.',
     'A value that begins with a dash looks like a flag: put `--` before it, as in `put key -- -1`.',
   ],
   examples: [
@@ -129,7 +131,12 @@ export const put: CommandSpec = {
   ],
   complete: ['keys'],
   async run(inv) {
-    const request = putRequest(inv.flags, inv.args);
+    reportExtraWords(inv, inv.args.slice(2));
+    const request = putRequest(inv.flags, inv.args, () => {
+      if (inv.showsHints && process.stdin.isTTY === true)
+        stderr('hint: no value was given (`put KEY VALUE`), so it is read from the terminal: Ctrl-D ends it, Ctrl-C cancels\n');
+      return stdin.all();
+    });
     const special = inv.flags.has('ttl') && ['if-absent', 'if-rev', 'ttl'].some((name) => inv.flags.given(name));
     const answer = special ? await putSpecially(inv, request) : await inv.call(KV.put, request);
     if (answer !== undefined) inv.print('put', answer);

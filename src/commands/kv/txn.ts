@@ -1,170 +1,24 @@
-import {
-  Compare_CompareResult as CompareResult,
-  Compare_CompareTarget as CompareTarget,
-  type Compare,
-  type RequestOp,
-  type TxnRequest,
-} from '../../api/gen/etcdserverpb.ts';
+import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { Init } from '../../api/proto-io.ts';
-import { badArgs, CommandError, ExitCode, Hint } from '../process/exit.ts';
 import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
-import { findCommand, UnknownCommand } from '../cli/find.ts';
-import { FlagError, Flags, HelpWanted } from '../cli/flags.ts';
-import { stdin, stdout } from '../process/output.ts';
+import type { Invocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counter, NumberError, parsed, parseInt64 } from '../text/go-numbers.ts';
-import { printable, quote, toBytes } from '../text/quote.ts';
-import { goSpace, splitLine, trimLine, unquote } from '../cli/words.ts';
-import { del, delRequest } from './del.ts';
-import { get, getRequest } from './get.ts';
-import { put, putRequest } from './put.ts';
+import { badArgs } from '../process/exit.ts';
+import { stdin, stdout } from '../process/output.ts';
+import { printable } from '../text/quote.ts';
+import { reportExtraWords } from './keys.ts';
+import { readTxn } from './txn-syntax.ts';
 
-const invalid = (text: string): CommandError => new CommandError(ExitCode.InvalidInput, text);
-
-const targets: Readonly<Record<string, number>> = {
-  ver: CompareTarget.VERSION,
-  version: CompareTarget.VERSION,
-  c: CompareTarget.CREATE,
-  create: CompareTarget.CREATE,
-  m: CompareTarget.MOD,
-  mod: CompareTarget.MOD,
-  val: CompareTarget.VALUE,
-  value: CompareTarget.VALUE,
-  lease: CompareTarget.LEASE,
-};
-const results: Readonly<Record<string, number>> = {
-  '=': CompareResult.EQUAL,
-  '!=': CompareResult.NOT_EQUAL,
-  '>': CompareResult.GREATER,
-  '<': CompareResult.LESS,
-};
-
-const leadingSpace = new RegExp(`^[${goSpace}]+`);
-const word = new RegExp(`^[^${goSpace}]*`);
-
-/**
- * Reads a quoted word at the beginning of a text like Go's `scanf("%q")`; undefined when there is
- * none.
- */
-function takeQuoted(text: string): { readonly value: string; readonly rest: string } | undefined {
-  const trimmed = text.replace(leadingSpace, '');
-  const raw = /^`[^`]*`/.exec(trimmed)?.[0];
-  if (raw !== undefined) return { value: raw.slice(1, -1), rest: trimmed.slice(raw.length) };
-  const quoted = /^"(?:\\.|[^"\\])*"/s.exec(trimmed)?.[0];
-  if (quoted === undefined) return undefined;
-  try {
-    return { value: unquote(quoted), rest: trimmed.slice(quoted.length) };
-  } catch (error) {
-    if (error instanceof NumberError) return undefined;
-    throw error;
-  }
-}
-
-/** Parses a condition `TARGET("key") OP "value"`. @throws CommandError */
-export function parseCompare(line: string): Init<Compare> {
-  const open = line.indexOf('(');
-  if (open < 0) throw invalid(`malformed comparison: ${line}`);
-  const target = line.slice(0, open);
-  const malformed = (key: string, op: string, value: string): CommandError =>
-    invalid(`malformed comparison: ${line}; got ${target}(${quote(key)}) ${op} ${quote(value)}`);
-  const key = takeQuoted(line.slice(open + 1));
-  if (key === undefined || !key.rest.startsWith(')')) throw malformed(key?.value ?? '', '', '');
-  // There must be whitespace between the parenthesis and the operator.
-  if (!leadingSpace.test(key.rest.slice(1))) throw malformed(key.value, '', '');
-  const after = key.rest.slice(1).replace(leadingSpace, '');
-  const op = word.exec(after)?.[0] ?? '';
-  const value = takeQuoted(after.slice(op.length));
-  if (value === undefined) throw malformed(key.value, op, '');
-  const kind = targets[target];
-  if (kind === undefined) throw invalid(`malformed comparison: ${line} (unknown target ${target})`);
-  const number = parsed(
-    () => (kind === CompareTarget.VALUE ? 0n : parseInt64(value.value, kind === CompareTarget.LEASE ? 16 : 10)),
-    () => invalid(`invalid txn compare request: ${line}`),
-  );
-  const result = results[op];
-  // etcdctl crashes here.
-  if (result === undefined) throw badArgs(`unknown compare operator ${quote(op)}: use =, !=, > or <`);
-  const base = { key: toBytes(key.value), result, target: kind };
-  switch (kind) {
-    case CompareTarget.VALUE:
-      return { ...base, value: toBytes(value.value) };
-    case CompareTarget.VERSION:
-      return { ...base, version: counter(number) };
-    case CompareTarget.CREATE:
-      return { ...base, createRevision: counter(number) };
-    case CompareTarget.LEASE:
-      return { ...base, lease: number };
-    default:
-      return { ...base, modRevision: counter(number) };
-  }
-}
-
-/** The source of a transaction's lines. */
-export interface TxnInput {
-  /** The next line without its end; undefined when the input ends before a line is complete. */
-  next(): string | undefined;
-  /** The remaining input, as the value for a `put` that has none. */
-  unread(): Uint8Array;
-}
-
-/** The commands that a line may contain, without the flags that only tsetcd has. */
-const requests: CommandSpec = {
-  name: '',
-  summary: '',
-  commands: [put, get, del].map((spec) => ({ ...spec, flags: (spec.flags ?? []).filter((f) => f.tsetcdOnly !== true) })),
-};
-
-/** Parses a `put`, `get` or `del` line. @throws CommandError */
-export function parseRequest(line: string, input: TxnInput = stdin): Init<RequestOp> {
-  const words = splitLine(line);
-  if (words.length < 2) throw invalid(`invalid txn compare request: ${line}`);
-  let flags: Flags;
-  let name: string;
-  try {
-    // As on a command line, flags may come before the name, and the name may be abbreviated.
-    const { path, argv } = findCommand(requests, words, { program: '', globals: [] });
-    name = path.spec.name;
-    flags = new Flags(path.spec.flags ?? []);
-    flags.parse(argv);
-  } catch (error) {
-    if (error instanceof UnknownCommand || error instanceof FlagError || error instanceof HelpWanted)
-      throw invalid(`invalid txn request: ${line}`);
-    throw error;
-  }
-  if (name === put.name) return { requestPut: putRequest(flags, flags.args, () => input.unread()) };
-  if (name === get.name) return { requestRange: getRequest(flags, flags.args) };
-  if (name !== del.name) throw invalid(`invalid txn request: ${line}`);
-  return { requestDeleteRange: delRequest(flags, flags.args) };
-}
-
-/** Reads a section up to an empty line. @throws CommandError when the input ends before */
-function readSection<T>(input: TxnInput, parse: (line: string) => T): T[] {
-  const out: T[] = [];
-  for (;;) {
-    const line = input.next();
-    if (line === undefined) throw new CommandError(ExitCode.InvalidInput, 'EOF', { cause: new Hint(endsEarly) });
-    const text = trimLine(line);
-    if (text === '') return out;
-    out.push(parse(text));
-  }
-}
-
-const endsEarly = 'the input ends too early: each of the three sections ends with an empty line, also the last one';
-
-/**
- * Reads the three sections of a transaction: conditions, operations if they hold, operations
- * otherwise.
- * @throws CommandError
- */
-export function readTxn(input: TxnInput, prompt: (text: string) => void = () => undefined): Init<TxnRequest> {
-  const request = (line: string): Init<RequestOp> => parseRequest(line, input);
-  prompt('compares:');
-  const compare = readSection(input, parseCompare);
-  prompt('success requests (get, put, del):');
-  const success = readSection(input, request);
-  prompt('failure requests (get, put, del):');
-  return { compare, success, failure: readSection(input, request) };
+/** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */
+async function readRequest(inv: Invocation): Promise<Init<TxnRequest>> {
+  const interactive = inv.flags.bool('interactive');
+  if (interactive && inv.isTsetcd && process.stdin.isTTY === true && process.stdout.isTTY === true)
+    return (await import('./txn-prompt.ts')).promptForTxn(inv);
+  const prompt = (text: string): void => {
+    if (interactive) stdout(`${text}\n`);
+  };
+  return readTxn(stdin, prompt, (words) => reportExtraWords(inv, words));
 }
 
 /** The ranges that either branch deletes, as text; single keys are left out. */
@@ -179,10 +33,11 @@ export const txn: CommandSpec = {
   name: 'txn',
   args: '',
   group: 'Key-value commands',
-  summary: 'Do several things at once, if conditions hold',
+  summary: 'Run an atomic transaction: compare, then put, get or delete',
   about: [
     'Reads a transaction from standard input in three sections, each ended by an empty line: conditions, requests for when all of them hold, requests for when one does not.',
     'A condition is TARGET("key") OP "value" with the target value, version, create, mod or lease and the operator =, !=, > or <. Requests are put, get and del lines with their flags.',
+    'With --interactive at a terminal, lines can be edited, Tab completes keys, and a wrong line is asked for again. Quotes are then needed only around spaces: value(foo) = bar, version(foo) > 0. Ctrl-C commits nothing.',
   ],
   examples: [
     {
@@ -194,10 +49,7 @@ export const txn: CommandSpec = {
   flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...guardFlags],
   async run(inv) {
     if (inv.args.length > 0) throw badArgs('txn command does not accept argument');
-    const prompt = (text: string): void => {
-      if (inv.flags.bool('interactive')) stdout(`${text}\n`);
-    };
-    const request = readTxn(stdin, prompt);
+    const request = await readRequest(inv);
     const items = deletedRanges(request);
     const look = (): Promise<Outlook> =>
       Promise.resolve({ deed: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`, items });

@@ -256,6 +256,8 @@ export const watch: CommandSpec = {
     const line = watchLine(inv.args, inv.flags.argsBeforeDash, names, inv.flags.argsBeforeDash >= 0);
     // Check the arguments before asking for a password.
     watchRange(inv.flags, line.args);
+    if (inv.showsHints && line.args.length === 1 && (inv.flags.bool('prefix') ? /\*$/ : /[/*]$/).test(line.args[0] ?? ''))
+      stderr('hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n');
     const chosen = await chosenOutput(inv);
     const watches = await watchesOf(inv);
     const printer = chosen ?? (await inv.printer());

@@ -1,4 +1,5 @@
 /** Runs the user's command for `lock NAME --` and `watch KEY --`. */
+import type { ChildProcess } from 'node:child_process';
 import { CommandError, ExitCode } from './exit.ts';
 import { exactCommand } from './raw-arguments.ts';
 import { quote } from '../text/quote.ts';
@@ -19,6 +20,7 @@ const signalWords: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
 };
 /** The exit code for a command that was ended by a signal: -1 as a byte. */
 const signalExit = 255;
+const tooLongHint = 'an environment variable holds at most 128 KiB: read larger values from the output of `watch`';
 
 /**
  * Runs a command to its end. It gets no standard input, since it would read the following lines of
@@ -29,12 +31,25 @@ export async function runCommand(words: readonly string[], env: NodeJS.ProcessEn
   const { spawn } = await import('node:child_process');
   const exact = exactCommand(words, env);
   const [file = '', ...args] = exact.words;
-  const child = spawn(file, args, { stdio: ['ignore', 'inherit', 'inherit'], env: exact.env });
+  const notStarted = ({ code, message }: NodeJS.ErrnoException): CommandError => {
+    if (code === 'ENOENT') return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
+    if (code === 'E2BIG')
+      return new CommandError(ExitCode.Error, `fork/exec ${file}: argument list too long`, {
+        cause: Object.assign(new Error(code), { hint: tooLongHint }),
+      });
+    if (code === 'ERR_INVALID_ARG_VALUE' && file !== '')
+      return new CommandError(ExitCode.Error, 'exec: an argument or environment variable contains NUL');
+    return new CommandError(ExitCode.Error, message);
+  };
+  let child: ChildProcess;
+  try {
+    child = spawn(file, args, { stdio: ['ignore', 'inherit', 'inherit'], env: exact.env });
+  } catch (error) {
+    // Node reports only some reasons as an event, and throws the others.
+    return notStarted(error as NodeJS.ErrnoException);
+  }
   return new Promise((resolve) => {
-    child.on('error', (error: NodeJS.ErrnoException) => {
-      const text = error.code === 'ENOENT' ? `exec: ${quote(file)}: executable file not found in $PATH` : error.message;
-      resolve(new CommandError(ExitCode.Error, text));
-    });
+    child.on('error', (error) => resolve(notStarted(error)));
     child.on('close', (code, signal) => {
       if (signal !== null) resolve(new CommandError(signalExit, `signal: ${signalWords[signal] ?? signal}`));
       else resolve(code === 0 ? undefined : new CommandError(code ?? ExitCode.Error, `exit status ${code}`));

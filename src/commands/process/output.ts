@@ -191,6 +191,8 @@ const utf8Mark = Buffer.from('\ufeff', 'utf8');
  */
 class StandardInput {
   #left: Buffer = Buffer.alloc(0);
+  /** What follows `#left` while its line is incomplete. */
+  readonly #chunks: Buffer[] = [];
   #ended = false;
   #begun = false;
   /**
@@ -201,7 +203,10 @@ class StandardInput {
 
   #take(chunk: Buffer, n: number): void {
     if (n === 0) this.#ended = true;
-    else this.#left = this.#left.length === 0 ? chunk.subarray(0, n) : Buffer.concat([this.#left, chunk.subarray(0, n)]);
+    else this.#chunks.push(chunk.subarray(0, n));
+    // Joining after each chunk would take quadratic time for one long line.
+    if (this.#begun && !this.#ended && !chunk.subarray(0, n).includes(10)) return;
+    this.#left = Buffer.concat([this.#left, ...this.#chunks.splice(0)]);
   }
 
   #line(): string | undefined {

@@ -1,14 +1,13 @@
 /** Finds completions for the last word of a command line. */
-import { Auth, Cluster, KV, Lease } from '../../api/gen/methods.ts';
-import { prefixEnd, utf8Text } from '../../base/bytes.ts';
+import { Auth, Cluster, Lease } from '../../api/gen/methods.ts';
 import { CommandError } from '../process/exit.ts';
 import { readContexts } from '../cli/contexts.ts';
 import { findCommand, flagsAt, UnknownCommand } from '../cli/find.ts';
 import { FlagError, Flags, HelpWanted } from '../cli/flags.ts';
 import { Invocation, type Program } from '../cli/invocation.ts';
+import { keysStartingWith } from '../cli/key-choices.ts';
 import type { CommandPath, CommandSpec, FlagSpec, LiveValues } from '../cli/spec.ts';
 import { hex16, hexId } from '../printers/simple.ts';
-import { toBytes } from '../text/quote.ts';
 
 export interface Candidate {
   readonly value: string;
@@ -17,8 +16,6 @@ export interface Candidate {
 
 /** Time limit for answers of a server, ms, since the shell is waiting. */
 const liveTimeoutMs = 300;
-/** Maximum number of keys that are offered. */
-const keysMax = 100;
 
 type Choice = readonly string[] | LiveValues | undefined;
 
@@ -100,12 +97,8 @@ async function live({ program, path, flags }: Line, kind: Exclude<LiveValues, 'f
   const ask = async (): Promise<Candidate[]> => {
     try {
       switch (kind) {
-        case 'keys': {
-          const key = typed === '' ? new Uint8Array(1) : toBytes(typed);
-          const rangeEnd = typed === '' ? key : prefixEnd(key);
-          const { kvs } = await inv.call(KV.range, { key, rangeEnd, keysOnly: true, limit: keysMax, serializable: true }, options);
-          return kvs.map((kv) => ({ value: utf8Text(kv.key), about: '' })).filter((c) => !c.value.includes('\n'));
-        }
+        case 'keys':
+          return (await keysStartingWith(inv, typed, liveTimeoutMs)).map((value) => ({ value, about: '' }));
         case 'members': {
           const { members } = await inv.call(Cluster.memberList, {}, options);
           return members.map((m) => ({ value: hexId(m.ID), about: m.name }));
@@ -128,5 +121,6 @@ async function live({ program, path, flags }: Line, kind: Exclude<LiveValues, 'f
       throw error;
     }
   };
-  return Promise.race([ask(), timeout]);
+  // A shell prints the candidates as they are.
+  return (await Promise.race([ask(), timeout])).filter(({ value, about }) => !/\p{Cc}/u.test(value + about));
 }

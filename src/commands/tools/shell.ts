@@ -1,27 +1,34 @@
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { Invocation, Program } from '../cli/invocation.ts';
+import type { Complete } from '../cli/line-editor.ts';
 import { stderr, stdin, stdout } from '../process/output.ts';
 import { runTree } from '../cli/run.ts';
 import { forgetSignals } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { splitLine, trimLine } from '../cli/words.ts';
+import { splitLine, trimLine, unclosedQuoteAt } from '../cli/words.ts';
 import { candidates } from './candidates.ts';
 
-/** Lines in the history of the prompt. */
-const historyLines = 1000;
+/** Removes the program's name from a command that was pasted from a manual or a script. */
+const withoutProgram = (words: readonly string[]): readonly string[] =>
+  /^(\S*\/)?(tsetcd|etcdctl)$/.test(words[0] ?? '') ? words.slice(1) : words;
 
 /** Runs one line; returns undefined when the user wants to leave. */
 async function runLine(program: Program, line: string): Promise<number | undefined> {
-  let words: string[];
+  const text = trimLine(line);
+  if (text.startsWith('#')) return ExitCode.Success;
+  let words: readonly string[];
   try {
-    words = splitLine(trimLine(line));
+    words = withoutProgram(splitLine(text));
+    const unclosed = unclosedQuoteAt(text);
+    if (unclosed >= 0 && !/\s#/.test(text.slice(0, unclosed)))
+      throw new CommandError(ExitCode.InvalidInput, `the quote in column ${unclosed + 1} is not closed`);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     stderr(`Error: ${error.message}\n`);
     return error.exit;
   }
   const [first] = words;
-  if (first === undefined || first.startsWith('#')) return ExitCode.Success;
+  if (first === undefined) return ExitCode.Success;
   if (first === 'exit' || first === 'quit') return undefined;
   if (first === 'shell') {
     stderr('Error: already in a shell\n');
@@ -43,44 +50,29 @@ async function fromPipe(program: Program): Promise<number> {
 }
 
 async function atPrompt(inv: Invocation, program: Program): Promise<number> {
-  const { createInterface } = await import('node:readline');
-  const prompt = createInterface({
-    input: process.stdin,
-    output: process.stdout,
-    terminal: true,
-    historySize: historyLines,
-    removeHistoryDuplicates: true,
-    prompt: `${inv.programName}> `,
-    completer: (line: string, done: (error: null, result: [string[], string]) => void) => {
-      const words = line.split(/\s+/);
-      const last = words.at(-1) ?? '';
-      candidates(program, words).then(
-        (list) => done(null, [list.map((c) => c.value).filter((v) => v !== ':files'), last]),
-        () => done(null, [[], last]),
-      );
-    },
-  });
-  // Ctrl-C discards the current line, as in other shells.
-  prompt.on('SIGINT', () => {
-    stdout('^C\n');
-    prompt.write(null, { ctrl: true, name: 'e' });
-    prompt.write(null, { ctrl: true, name: 'u' });
-    prompt.prompt();
-  });
-  prompt.prompt();
-  for await (const line of prompt) {
-    // Pause the prompt, since the command may ask for input, and Ctrl-C should reach it.
-    prompt.pause();
-    process.stdin.setRawMode(false);
-    const code = await runLine(program, line);
-    forgetSignals();
-    if (code === undefined) return ExitCode.Success;
-    process.stdin.setRawMode(true);
-    prompt.resume();
-    prompt.prompt();
+  const { lineEditor } = await import('../cli/line-editor.ts');
+  const complete: Complete = async (line) => {
+    const words = line.trimStart().split(/\s+/);
+    const list = await candidates(program, words.length > 1 ? withoutProgram(words) : words);
+    return { word: words.at(-1) ?? '', choices: list.map(({ value }) => value).filter((value) => value !== ':files') };
+  };
+  try {
+    for (;;) {
+      const input = await lineEditor.read(`${inv.programName}> `, complete);
+      if (input.kind === 'line') {
+        lineEditor.release();
+        const code = await runLine(program, input.text);
+        forgetSignals();
+        if (code === undefined) return ExitCode.Success;
+      } else {
+        // Ctrl-C discards the current line, as in other shells.
+        stdout(input.kind === 'interrupt' ? '^C\n' : '\n');
+        if (input.kind === 'end') return ExitCode.Success;
+      }
+    }
+  } finally {
+    lineEditor.close();
   }
-  stdout('\n');
-  return ExitCode.Success;
 }
 
 export const shell: CommandSpec = {
@@ -92,7 +84,7 @@ export const shell: CommandSpec = {
   about: [
     'Reads commands, one a line, and runs them over one connection: at a prompt with history and completion, or from a pipe, where the first failure ends the shell with its exit code.',
     'Global flags given to the shell, such as --endpoints, --user or --write-out, hold for its lines; a line may give others for itself.',
-    'Words are split as in a txn: blanks separate, quotes group; a line that begins with # is a comment. A command that reads standard input, such as txn, takes the lines behind it. Ctrl-C ends a watch, a lock or an election, `exit` or the end of input the shell.',
+    'Words are split as in a txn: blanks separate, quotes group; a line that begins with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments of put and get are an error. A command that reads standard input, such as txn, takes the lines behind it. Ctrl-C ends a watch, a lock or an election, `exit` or the end of input the shell.',
   ],
   examples: [
     { command: 'shell', about: 'a prompt' },

@@ -1,0 +1,120 @@
+/**
+ * Reads lines at a terminal, with editing, history and completion. A process has one editor, so
+ * that lines which were typed ahead in `shell` reach the prompt of `txn`, and the other way round.
+ */
+import { createInterface, type Interface } from 'node:readline';
+
+/** Lines in the history. */
+const historyLines = 1000;
+/** With this mode on, terminals put marks around pasted text. */
+const bracketedPaste = { on: '\x1b[?2004h', off: '\x1b[?2004l', start: '\x1b[200~', end: '\x1b[201~' } as const;
+
+export type Input =
+  | { readonly kind: 'line'; readonly text: string; readonly pasted: boolean }
+  /** Ctrl-C and Ctrl-D. */
+  | { readonly kind: 'interrupt' | 'end' };
+
+/** Finds the texts that may replace `word`, which is the end of the line. */
+export type Complete = (line: string) => Promise<{ readonly word: string; readonly choices: readonly string[] }>;
+
+class LineEditor {
+  #readline: Interface | undefined;
+  #typedAhead: Input[] = [];
+  #wake: (() => void) | undefined;
+  #complete: Complete | undefined;
+  #state: 'released' | 'typing' | 'pasting' = 'released';
+
+  /** Shows the prompt and waits for a line. The editor keeps the terminal until `release`. */
+  async read(prompt: string, complete?: Complete): Promise<Input> {
+    this.#complete = complete;
+    // Ctrl-D has closed the interface, perhaps behind lines that are still waiting.
+    if (this.#readline !== undefined || this.#typedAhead.length === 0) {
+      const readline = this.#take();
+      readline.setPrompt(prompt);
+      if (this.#typedAhead.length === 0) readline.prompt(true);
+    }
+    for (;;) {
+      const input = this.#typedAhead.shift();
+      if (input !== undefined) return input;
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+  }
+
+  /** Drops complete lines that were typed or pasted before their prompt. */
+  discardTypedAhead(): void {
+    this.#typedAhead = this.#typedAhead.filter(({ kind }) => kind !== 'line');
+  }
+
+  /** Gives the terminal back, so that a command can read from it and Ctrl-C is a signal again. */
+  release(): void {
+    if (this.#state === 'released') return;
+    this.#state = 'released';
+    this.#setPasteMode(bracketedPaste.off);
+    this.#readline?.pause();
+    process.stdin.setRawMode(false);
+  }
+
+  /** Releases the terminal and forgets the history. */
+  close(): void {
+    this.release();
+    this.#readline?.close();
+    this.#typedAhead = [];
+  }
+
+  #setPasteMode(sequence: string): void {
+    if (process.env['TERM'] !== 'dumb') process.stdout.write(sequence);
+  }
+
+  #take(): Interface {
+    const isNew = this.#readline === undefined;
+    const readline = (this.#readline ??= this.#open());
+    if (this.#state === 'released') {
+      this.#state = 'typing';
+      if (!isNew) process.stdin.setRawMode(true);
+      this.#setPasteMode(bracketedPaste.on);
+      readline.resume();
+    }
+    return readline;
+  }
+
+  #open(): Interface {
+    const readline = createInterface({
+      input: process.stdin,
+      output: process.stdout,
+      terminal: true,
+      historySize: historyLines,
+      removeHistoryDuplicates: true,
+      completer: (line: string, done: (error: null, result: [string[], string]) => void) => {
+        (this.#complete?.(line) ?? Promise.resolve({ word: '', choices: [] })).then(
+          // Readline prints the choices as they are.
+          ({ word, choices }) => done(null, [choices.filter((choice) => !/\p{Cc}/u.test(choice)), word]),
+          () => done(null, [[], '']),
+        );
+      },
+    });
+    const add = (input: Input): void => {
+      this.#typedAhead.push(input);
+      this.#wake?.();
+    };
+    const onKey = (_text: unknown, key?: { readonly sequence?: string }): void => {
+      if (key?.sequence === bracketedPaste.start) this.#state = 'pasting';
+      if (key?.sequence === bracketedPaste.end && this.#state === 'pasting') this.#state = 'typing';
+    };
+    const { stdin } = process;
+    stdin.on('keypress', onKey);
+    readline.on('line', (text) => add({ kind: 'line', text, pasted: this.#state === 'pasting' }));
+    readline.on('SIGINT', () => {
+      readline.write(null, { ctrl: true, name: 'e' });
+      readline.write(null, { ctrl: true, name: 'u' });
+      add({ kind: 'interrupt' });
+    });
+    readline.on('close', () => {
+      stdin.off('keypress', onKey);
+      this.#readline = undefined;
+      add({ kind: 'end' });
+    });
+    return readline;
+  }
+}
+
+export const lineEditor = new LineEditor();
