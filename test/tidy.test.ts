@@ -118,7 +118,7 @@ const commandFolders: Readonly<Record<string, readonly string[]>> = (() => {
     printers: ['text', 'process'],
     cli: ['text', 'process', 'printers'],
     ...Object.fromEntries(
-      ['access', 'cert', 'cluster', 'concurrency', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [f, frame]),
+      ['access', 'cert', 'cluster', 'concurrency', 'dev', 'kv', 'lease', 'proxy', 'server', 'ui', 'util'].map((f) => [f, frame]),
     ),
     backup: [...frame, 'cluster', 'util'],
     data: [...frame, 'kv', 'backup'],

@@ -17,6 +17,18 @@ export type Input =
 /** Finds the texts that may replace `word`, which is the end of the line. */
 export type Complete = (line: string) => Promise<{ readonly word: string; readonly choices: readonly string[] }>;
 
+/**
+ * When several keys arrive at once, as in a paste or over a slow connection, readline turns
+ * completion off, and some versions then append text at the end of the line wherever the cursor is.
+ */
+function insertAtCursor(readline: Interface): void {
+  let isEnabled = true;
+  Object.defineProperty(readline, 'isCompletionEnabled', {
+    get: () => isEnabled || readline.cursor < readline.line.length,
+    set: (value: boolean) => (isEnabled = value),
+  });
+}
+
 class LineEditor {
   #readline: Interface | undefined;
   #typedAhead: Input[] = [];
@@ -92,6 +104,7 @@ class LineEditor {
         );
       },
     });
+    insertAtCursor(readline);
     const add = (input: Input): void => {
       this.#typedAhead.push(input);
       this.#wake?.();

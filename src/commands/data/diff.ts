@@ -75,13 +75,15 @@ async function decodedLines(show: Show): Promise<ByLine> {
 }
 
 /**
- * Whether two values have the same decoded content. If a schema cannot decode them completely,
+ * Whether two values have the same decoded content. If decoding may hide a difference,
  * compares the bytes.
  */
 function sameContent({ old, new: other }: Difference, show: Show): boolean {
   if (old === undefined || other === undefined) return false;
   const [a, b] = [show(old.value), show(other.value)];
-  return a !== undefined && b !== undefined && a.form === b.form && !['kubernetes', 'proto'].includes(a.form) && a.json() === b.json();
+  return (
+    a !== undefined && b !== undefined && a.form === b.form && ['json', 'yaml', 'msgpack', 'text'].includes(a.form) && a.json() === b.json()
+  );
 }
 
 function asJson(d: Difference, style: JsonStyle): string {

@@ -7,7 +7,7 @@ import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData } f
 import { expect, it } from 'vitest';
 import { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { CommandError } from '../../../src/commands/process/exit.ts';
-import { readTxn } from '../../../src/commands/kv/txn.ts';
+import { readTxn } from '../../../src/commands/kv/txn-syntax.ts';
 import { fromBytes, toBytes } from '../../../src/commands/text/quote.ts';
 import { reference, top } from '../../support/member.ts';
 import { random } from '../../support/random.ts';

@@ -39,3 +39,32 @@ describe('an object of Kubernetes', () => {
     expect(() => decodeKubernetes(body)).toThrow('x/v1 Unknown is not known here');
   });
 });
+
+describe('a field whose name in protobuf is another', () => {
+  const field = (number: number, ...parts: (string | Buffer)[]): Buffer => {
+    const body = Buffer.concat(parts.map((part) => Buffer.from(part)));
+    const tag = (number << 3) | 2;
+    return Buffer.concat([Buffer.from(tag < 128 ? [tag, body.length] : [(tag & 127) | 128, tag >> 7, body.length]), body]);
+  };
+  const decoded = (apiVersion: string, kind: string, body: Buffer): unknown =>
+    decodeKubernetes(Buffer.concat([Buffer.from('k8s\0'), field(1, field(1, apiVersion), field(2, kind)), field(2, body)]));
+
+  it("has the API's name", () => {
+    expect(decoded('admissionregistration.k8s.io/v1', 'ValidatingWebhookConfiguration', field(2, field(1, 'a')))).toMatchObject({
+      webhooks: [{ name: 'a' }],
+    });
+    expect(decoded('networking.k8s.io/v1', 'IngressClass', field(2, field(2, field(1, 'g'))))).toMatchObject({
+      spec: { parameters: { apiGroup: 'g' } },
+    });
+    expect(decoded('v1', 'Pod', field(2, field(34, field(1, field(1, 'debug')))))).toMatchObject({
+      spec: { ephemeralContainers: [{ name: 'debug' }] },
+    });
+  });
+
+  it('has it in the schema of a custom resource, too', () => {
+    const schema = Buffer.concat([field(3, 'r'), field(24, field(1, field(5, 'string'))), field(30, Buffer.from([8, 0]))]);
+    expect(decoded('apiextensions.k8s.io/v1', 'CustomResourceDefinition', field(2, field(7, field(4, field(1, schema)))))).toMatchObject({
+      spec: { versions: [{ schema: { openAPIV3Schema: { $ref: 'r', items: { type: 'string' }, additionalProperties: false } } }] },
+    });
+  });
+});

@@ -83,7 +83,7 @@ afterEach(() => {
 /** Until the member serves, or the process ends. */
 async function ran(words: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<void> {
   try {
-    await runServer('tsetcd server', [`--data-dir=${dir}`, ...words], env);
+    await runServer('tsetcd server', [`--data-dir=${dir}`, '--log-format=json', ...words], env);
   } catch (error) {
     if (!(error instanceof Exit)) throw error;
   }

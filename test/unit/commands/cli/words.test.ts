@@ -1,6 +1,6 @@
 // Lines are split as etcdctl splits them; what the cases expect was read back from a real etcdctl 3.7.1.
 import { describe, expect, it } from 'vitest';
-import { parseCompare } from '../../../../src/commands/kv/txn.ts';
+import { parseCompare } from '../../../../src/commands/kv/txn-syntax.ts';
 import { splitLine, trimLine } from '../../../../src/commands/cli/words.ts';
 
 describe('a line', () => {

@@ -1,6 +1,6 @@
 // Lines of a transaction: what they mean, and what is said about those that mean nothing.
 import { describe, expect, it } from 'vitest';
-import { parseCompare, parseRequest } from '../../../../src/commands/kv/txn.ts';
+import { parseCompare, parseRequest } from '../../../../src/commands/kv/txn-syntax.ts';
 import { watchLine } from '../../../../src/commands/kv/watch-request.ts';
 
 const failure = (run: () => unknown): { exit: number; text: string } => {

@@ -1,0 +1,82 @@
+// Mistakes that people make on the command line: what happens, and who gets a hint.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { endpointMistake } from '../../../../src/commands/cli/explain.ts';
+import { Desk } from '../../../support/command-line.ts';
+import { top } from '../../../support/member.ts';
+
+let desk: Desk;
+beforeAll(async () => {
+  desk = await Desk.open();
+  await desk.put({ 'app/port': '80', '/web/port': '443' });
+});
+
+it('get --prefix lists all keys, except as etcdctl; del --prefix deletes none', async () => {
+  expect(await desk.ok(['get', '--prefix'])).toBe('/web/port\n443\napp/port\n80\n');
+  expect((await desk.run(['get', '--prefix'], { program: 'etcdctl' })).code).toBe(128);
+  expect((await desk.run(['del', '--prefix'])).code).toBe(128);
+  expect(await desk.pairs('app/')).toEqual({ 'app/port': '80' });
+});
+
+describe('extra words', () => {
+  it.each([
+    [['put', 'words', 'a', 'b'], undefined],
+    [['get', 'words', 'a', 'b'], undefined],
+    [['txn'], '\nput words a b\n\n\n'],
+  ])('of %j get a warning, except as etcdctl', async (words, stdin) => {
+    expect(await desk.run(words, { stdin })).toMatchObject({ code: 0, stderr: expect.stringMatching(/^Warning: .*"b"/) as string });
+    expect(await desk.run(words, { stdin, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])('are an error in shell: %j', async (stdin) => {
+    expect((await desk.run(['shell'], { stdin })).code).not.toBe(0);
+    expect(await desk.pairs('s/')).toEqual({});
+  });
+});
+
+it('shell takes pasted commands and comments', async () => {
+  const stdin = "# it's a file\ntsetcd put p 1 # that's one\netcdctl get p\n./bin/tsetcd get p\n";
+  expect(await desk.ok(['shell'], { stdin })).toBe('OK\np\n1\np\n1\n');
+});
+
+it.each([
+  ['get app/', 'get app/ --prefix'],
+  ['del app/', 'del app/ --prefix'],
+  ['get app/* --prefix', 'get app/ --prefix'],
+  ['get web/ --prefix', '/web/'],
+  ['get --prefix=app/', 'get PREFIX --prefix'],
+  ['get -r app/', 'get PREFIX --prefix'],
+  ['del --prefix', 'del PREFIX --prefix'],
+  ['get a b --prefix', '*'],
+  ['put n -1', '-- -1'],
+  ['get a 127.0.0.1:2379 --prefix', '--endpoints=A,B'],
+])('%s gets a hint at a terminal only', async (line, hint) => {
+  const hints = async (options: object): Promise<string> =>
+    (await desk.run(line.split(' '), options)).stderr.match(/^hint: .*/gm)?.join('\n') ?? '';
+  expect(await hints({ terminal: true })).toContain(hint);
+  expect(await hints({})).toBe('');
+  expect(await hints({ terminal: true, program: 'etcdctl' })).toBe('');
+});
+
+it('endpoints that look wrong are told from usual ones', () => {
+  const wrong = ['db1', '2379', 'a:2379 b:2379', 'm1=http://a:2379', 'http://a:2380', 'tcp://a:2379', 'http:/a:2379'];
+  const usual = ['a:2379', 'https://a:2379/', '[::1]:2379', 'unix://socket', 'httpd:2379'];
+  expect([...wrong, ...usual].filter((endpoint) => endpointMistake(endpoint) !== undefined)).toEqual(wrong);
+});
+
+it('a command of watch that cannot take the value is one line of error', async () => {
+  const revision = await desk.put({ large: 'x'.repeat(1_100_000) });
+  const { code, stderr } = await desk.run(['watch', 'large', `--rev=${revision}`, '--', 'true']);
+  expect({ code, lines: stderr.trimEnd().split('\n') }).toEqual({ code: 1, lines: [expect.stringContaining('argument list too long')] });
+});
+
+it.each([
+  ['get a --no-such-flag', 'unknown command or flag'],
+  ['lease revoke 1234', '`lease revoke`'],
+  ['lease timetolive zz', 'missing or malformed argument'],
+])('the exit status of `%s` is the one in the manual', async (line, words) => {
+  const { code } = await desk.run(line.split(' '));
+  const rows = readFileSync(join(top, 'docs/errors.md'), 'utf8').split('\n');
+  expect(rows.find((row) => row.startsWith(`| ${code} |`))).toContain(words);
+});

@@ -1,0 +1,130 @@
+// The first commands that a person types, on a real pseudo-terminal: `dev`, `server`, and `txn --interactive` against the former.
+import { existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { Client } from '../../../src/client/client.ts';
+import { connect } from '../../../src/client/index.ts';
+import { command, freePorts, httpGet, program, scratch } from '../../support/member.ts';
+import { Terminal } from '../../support/terminal.ts';
+
+const [ctrlC, left, up] = ['\x03', '\x1b[D', '\x1b[A'];
+const { dir } = scratch();
+const open: Terminal[] = [];
+afterAll(() => open.forEach((terminal) => terminal.end()));
+
+function type(words: readonly string[], env: Record<string, string> = {}, start = command): Terminal {
+  const terminal = new Terminal([...start, ...words], { cwd: dir, env: { TMPDIR: dir, ...env } });
+  open.push(terminal);
+  return terminal;
+}
+
+describe('a cluster of `dev`', () => {
+  let dev: Terminal;
+  let client: Client;
+  let endpoints = '';
+  const tsetcd = (...words: string[]): Terminal => type(words, { ETCDCTL_ENDPOINTS: endpoints });
+
+  beforeAll(async () => {
+    writeFileSync(join(dir, 'seed.yaml'), 'app/greeting: hello\n');
+    dev = type(['dev', '--members', '3', '--port=0', '--ui', '--import', 'seed.yaml'], { ETCD_NAME: 'another' });
+    await dev.see('Ctrl-C');
+    endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(dev.text)?.[1] ?? '';
+    client = connect({ endpoints: endpoints.split(',') });
+  }, 60_000);
+
+  it('has its members, the imported keys and a console', async () => {
+    expect(endpoints.split(',')).toHaveLength(3);
+    expect(await client.getText('app/greeting')).toBe('hello');
+    expect((await httpGet(/(http:\S+)#token/.exec(dev.text)?.[1] ?? '')).status).toBe(200);
+  });
+
+  it('txn --interactive marks a mistake, asks again, and edits, recalls and completes lines', async () => {
+    const t = tsetcd('txn', '--interactive');
+    await t.see('if> ');
+    t.type('version(app/gr\t');
+    await t.see('eeting');
+    t.type(') > x\r');
+    await t.see(`\n  ${' '.repeat('version(app/greeting) > '.length)}^`);
+    await t.see('if> ');
+    t.type(`${up}\x7f0\rvalue(app/greeting) = hello\r\r`);
+    await t.see('then> ');
+    t.type(`pt b 2\rput b bz${left}a\r\r\r`);
+    await t.see('SUCCESS');
+    expect(await t.exit).toBe(0);
+    expect(await client.getText('b')).toBe('baz');
+  });
+
+  it('txn --interactive commits nothing at Ctrl-C, nor after a rejected line of a paste', async () => {
+    const canceled = tsetcd('txn', '-i');
+    await canceled.see('if> ');
+    canceled.type('\rput canceled 1\r\r');
+    await canceled.see('else> ');
+    canceled.type(ctrlC);
+    expect(await canceled.exit).toBe(130);
+    const pasted = tsetcd('txn', '-i');
+    await pasted.see('if> ');
+    pasted.type('\x1b[200~valeu(b) = other\r\rput canceled 1\r\r\r\x1b[201~');
+    await pasted.see('[y/N]');
+    pasted.type('\r');
+    expect(await pasted.exit).toBe(3);
+    expect(await client.getText('canceled')).toBeUndefined();
+  });
+
+  it('txn --interactive inside shell returns to its prompt', async () => {
+    const t = tsetcd('shell');
+    await t.see('tsetcd> ');
+    t.type('txn -i\r');
+    await t.see('if> ');
+    t.type('\rput inner 1\r\r\r');
+    await t.see('SUCCESS');
+    await t.see('tsetcd> ');
+    t.type('exit\r');
+    expect(await t.exit).toBe(0);
+    expect(t.text).not.toContain('Error');
+    expect(await client.getText('inner')).toBe('1');
+  });
+
+  it('is gone with its processes and its data after Ctrl-C', async () => {
+    await client.close();
+    const data = /are in (\S+)/.exec(dev.text)?.[1] ?? '';
+    expect(existsSync(data)).toBe(true);
+    dev.type(ctrlC);
+    expect(await dev.exit).toBe(130);
+    expect(existsSync(data)).toBe(false);
+    for (const [, pid] of dev.text.matchAll(/\(pid (\d+)\)/g)) expect(() => process.kill(Number(pid), 0)).toThrow();
+  });
+});
+
+it('dev leaves nothing behind when its file is refused', async () => {
+  writeFileSync(join(dir, 'broken.json'), '{"a" 1}');
+  expect(await type(['dev', '--port=0', '--import=broken.json']).exit).toBe(3);
+  expect(readdirSync(dir).filter((name) => name.startsWith('tsetcd-dev-'))).toEqual([]);
+});
+
+describe('server', () => {
+  async function serve(name: string, ready: string, { flags = [] as string[], start = [...command, 'server'] } = {}): Promise<string> {
+    const [url, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+    const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-peer-urls=${peer}`];
+    const t = type([`--data-dir=${name}`, ...urls, ...flags], {}, start);
+    await t.see(ready);
+    t.type(ctrlC);
+    await t.exit;
+    return t.text;
+  }
+
+  it('prints a short summary, then log lines as text', async () => {
+    const text = await serve('text', 'put greeting');
+    const start = text.slice(0, text.indexOf('put greeting'));
+    expect(start.split('\n').length).toBeLessThan(15);
+    expect(start).toContain(join(dir, 'text'));
+    expect(text).toMatch(/\d\d:\d\d:\d\d INFO {2}closed etcd server/);
+    expect(text).not.toContain('"level"');
+  });
+
+  it('prints JSON with --log-format=json, and under the name etcd', async () => {
+    const ready = '"msg":"ready to serve client requests"';
+    expect(await serve('json', ready, { flags: ['--log-format=json'] })).toMatch(/^\{"level"/);
+    symlinkSync(program, join(dir, 'etcd'));
+    expect(await serve('named', ready, { start: [...command.slice(0, -1), join(dir, 'etcd')] })).toMatch(/^\{"level"/);
+  });
+});
