@@ -39,7 +39,8 @@ export class StreamWriter {
   readonly kind: StreamKind;
   readonly #options: StreamWriterOptions;
   #attached: Attached | undefined;
-  #buffered = 0;
+  /** Bytes that would be buffered if the peer had accepted nothing since the last check. */
+  #offeredBytes = 0;
   #movedMs = 0;
 
   constructor(options: StreamWriterOptions) {
@@ -55,7 +56,7 @@ export class StreamWriter {
   attach(response: HttpResponse): void {
     this.#attached?.response.abort();
     this.#attached = { response, encoder: encoderOf(this.kind) };
-    this.#buffered = 0;
+    this.#offeredBytes = 0;
     this.#movedMs = this.#options.clock.mono();
     this.#options.onUp();
     this.heartbeat();
@@ -83,6 +84,7 @@ export class StreamWriter {
     if (attached === undefined || attached.encoder.bytes === 0) return;
     const bytes = attached.encoder.take();
     attached.response.write(bytes);
+    this.#offeredBytes += bytes.length;
     this.#options.onSent(bytes.length);
   }
 
@@ -92,9 +94,9 @@ export class StreamWriter {
     if (attached === undefined) return;
     const now = this.#options.clock.mono();
     const buffered = attached.response.bufferedBytes;
-    // If the peer accepts nothing, the buffer only grows.
-    if (buffered === 0 || buffered < this.#buffered) this.#movedMs = now;
-    this.#buffered = buffered;
+    // The buffer of a healthy stream need not shrink: with TLS, the last write is nearly always in it.
+    if (buffered === 0 || buffered < this.#offeredBytes) this.#movedMs = now;
+    this.#offeredBytes = buffered;
     if (now - this.#movedMs > this.#options.writeTimeoutMs) {
       this.close('i/o timeout');
       return;

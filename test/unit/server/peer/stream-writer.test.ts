@@ -110,10 +110,22 @@ describe('a peer that takes little', () => {
     beatAt(1000, 100);
     // Less than before: something was taken.
     beatAt(4000, 50);
-    beatAt(9000, 50);
+    const unsent = (): number => response.bufferedBytes + (sent.at(-1) ?? 0);
+    beatAt(9000, unsent());
     expect(response.aborted).toBe(false);
-    beatAt(9001, 60);
+    beatAt(9001, unsent());
     expect([response.aborted, writer.attached, told]).toEqual([true, false, ['up', 'i/o timeout']]);
+  });
+
+  it('is not cut when only the last write is buffered at each check, as with TLS', () => {
+    for (let index = 1; index <= 10; index++) {
+      clock.now += 1700;
+      writer.send(message(index));
+      writer.flush();
+      response.bufferedBytes = sent.at(-1) ?? 0;
+      writer.heartbeat();
+    }
+    expect(response.aborted).toBe(false);
   });
 
   it('that has taken all lives, however long ago', () => {
