@@ -2,17 +2,19 @@
  * Receives the files of the leader's store, over one connection or several.
  *
  *   tmp-store/N.tmp      an incomplete file; N is a counter
- *   tmp-store/NAME       a complete file: synced, and its checksum is right
+ *   tmp-store/CRC.NAME   a complete file: synced, and its checksum (hexadecimal) is right
  *   INDEX.snap.db        all of them, with an index: a store that can be opened
  *
- * The next start removes what begins with `tmp`, so that a store is there whole or not at all.
+ * Complete files outlast a restart, so that the transfer resumes. Only the last rename makes a store
+ * of them, so that one is there whole or not at all.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Disk, DiskOp, DiskThread } from '../../base/disk.ts';
+import { type Disk, DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
 import type { FileSum } from '../../store/backend.ts';
 import { removeInBackground, type Submit } from '../../store/files.ts';
 import { pageLayout } from '../../store/index/page-format.ts';
 import { formatVersion } from '../../store/revlog/format.ts';
+import { partialStoreName } from '../snap/snapshotter.ts';
 import { IncomingFile, type IncomingFileOptions } from './incoming-file.ts';
 import type { Announcement, HeldFiles } from './store-format.ts';
 
@@ -64,7 +66,27 @@ export class StoreInbox {
 
   constructor(options: StoreInboxOptions) {
     this.#options = options;
-    this.#path = `${options.dir}/tmp-store`;
+    this.#path = `${options.dir}/${partialStoreName}`;
+    try {
+      this.#resume();
+    } catch (error) {
+      // The other files are sent again.
+      if (!(error instanceof DiskError)) throw error;
+    }
+  }
+
+  /** Takes over the complete files that an earlier process has received. @throws DiskError */
+  #resume(): void {
+    const { disk, clock } = this.#options;
+    if (disk.stat(this.#path) === undefined) return;
+    this.#movedMs = clock.mono();
+    this.#expireIn(keptMs);
+    for (const stored of disk.list(this.#path)) {
+      const path = `${this.#path}/${stored}`;
+      const [, crc, name] = /^([0-9a-f]{8})\.(.+\.seg)$/.exec(stored) ?? [];
+      if (name === undefined || crc === undefined || this.#held.has(name)) disk.removeTree(path);
+      else this.#held.set(name, { bytes: disk.stat(path)?.bytes ?? 0, crc: Number.parseInt(crc, 16) });
+    }
   }
 
   /** What a leader has to know before it sends a store. */
@@ -102,7 +124,7 @@ export class StoreInbox {
       if (kept.includes(name)) continue;
       this.#held.delete(name);
       freeBytes += sum.bytes;
-      this.#submit([{ kind: 'unlink', path: `${this.#path}/${name}` }], () => undefined);
+      this.#submit([{ kind: 'unlink', path: `${this.#path}/${storedName(name, sum.crc)}` }], () => undefined);
     }
     const needed = Math.ceil(bytes * (1 + indexShare));
     if (needed > freeBytes) return { kind: 'room', text: `${needed} bytes are needed in ${dir}, and ${freeBytes} are free` };
@@ -131,7 +153,7 @@ export class StoreInbox {
   finish(incoming: IncomingFile, name: string, crc: number, done: () => void): void {
     const { bytes } = incoming;
     const epoch = this.#epoch;
-    incoming.finish(`${this.#path}/${name}`, () => {
+    incoming.finish(`${this.#path}/${storedName(name, crc)}`, () => {
       if (epoch === this.#epoch) this.#held.set(name, { bytes, crc });
       done();
     });
@@ -149,15 +171,20 @@ export class StoreInbox {
     this.#expiry?.cancel();
     this.#expiry = undefined;
     try {
+      const renames = [...names].map((name) => {
+        const stored = storedName(name, this.#held.get(name)?.crc ?? 0);
+        return { kind: 'rename', from: `${this.#path}/${stored}`, to: `${this.#path}/${name}` } as const;
+      });
+      await this.#run(renames);
       // A delivery that was cancelled may have left other files.
       for (const name of disk.list(this.#path)) if (!names.has(name)) disk.unlink(`${this.#path}/${name}`);
-      await this.#run({ kind: 'syncDir', path: this.#path });
+      await this.#run([{ kind: 'syncDir', path: this.#path }]);
       await buildIndex(this.#path);
       const to = databasePath(index);
       // There may already be a store with this index, from a delivery whose answer was lost. It has
       // the same content, and may be in use.
       if (disk.stat(to) === undefined) disk.rename(this.#path, to);
-      await this.#run({ kind: 'syncDir', path: dir });
+      await this.#run([{ kind: 'syncDir', path: dir }]);
     } finally {
       this.#isBusy = false;
       this.#drop();
@@ -188,9 +215,9 @@ export class StoreInbox {
     return true;
   };
 
-  #run(op: DiskOp): Promise<void> {
+  #run(ops: readonly DiskOp[]): Promise<void> {
     return new Promise((resolve, reject) => {
-      const taken = this.#submit([op], (error) => (error === undefined ? resolve() : reject(error)));
+      const taken = this.#submit(ops, (error) => (error === undefined ? resolve() : reject(error)));
       if (!taken) reject(new Error('the member stops'));
     });
   }
@@ -213,4 +240,8 @@ export class StoreInbox {
     const { disk, dir } = this.#options;
     removeInBackground({ disk, dir: this.#path, aside: `${dir}/tmp-removed-store`, submit: this.#submit });
   }
+}
+
+function storedName(name: string, crc: number): string {
+  return `${crc.toString(16).padStart(8, '0')}.${name}`;
 }

@@ -19,6 +19,13 @@ import { removeInBackground, type Submit } from '../../store/files.ts';
 import { hex16 } from '../wal/format.ts';
 
 /** Names of received databases. */
+/** The directory with the files of a store that is still being received. */
+export const partialStoreName = 'tmp-store';
+/**
+ * A start keeps that directory only with this much free space, a few WAL segments. Otherwise a member
+ * that it has stopped by filling the disk could not start again.
+ */
+const resumeFreeBytesMin = 256 * 1024 * 1024;
 const databaseName = /^([0-9a-f]{16})\.snap\.db$/;
 
 export interface SnapshotName {
@@ -216,7 +223,8 @@ export class Snapshotter {
 
   /** Removes incomplete snapshots and defragmentation files at a start. Returns their names. */
   removeOrphans(): string[] {
-    const orphans = this.#disk.list(this.#dir).filter((n) => n.startsWith('tmp') || n.startsWith('db.tmp'));
+    const isKept = (name: string): boolean => name === partialStoreName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
+    const orphans = this.#disk.list(this.#dir).filter((n) => (n.startsWith('tmp') || n.startsWith('db.tmp')) && !isKept(n));
     for (const name of orphans) {
       this.#disk.removeTree(`${this.#dir}/${name}`);
       this.#log.info('found orphaned file; deleting', { path: `${this.#dir}/${name}` });

@@ -5,6 +5,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { newMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import type { HeldFiles } from '../../../../src/server/peer/store-format.ts';
+import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
 import { receiveStore, type StoreRefusal } from '../../../../src/server/peer/store-receiver.ts';
 import { writeStore } from '../../../../src/server/peer/store-sender.ts';
@@ -92,14 +93,26 @@ export interface Outcome {
 export class Receiver {
   readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
-  readonly inbox: StoreInbox;
+  inbox: StoreInbox;
   freeBytes = 2 ** 40;
 
   constructor() {
     this.disk.mkdir('snap', 0o700);
     this.disk.freeBytes = () => this.freeBytes;
+    this.inbox = this.#openInbox();
+  }
+
+  /** Stops the member, and starts it again. */
+  restart(): void {
+    this.inbox.close();
+    this.clock.clear();
+    new Snapshotter({ disk: this.disk, dir: 'snap', log: silentLog }).removeOrphans();
+    this.inbox = this.#openInbox();
+  }
+
+  #openInbox(): StoreInbox {
     const { disk, clock } = this;
-    this.inbox = new StoreInbox({
+    return new StoreInbox({
       disk,
       clock,
       dir: 'snap',

@@ -32,7 +32,7 @@ describe('a store', () => {
     expect(d.outcomes).toMatchObject([{ refusal: { kind: 'aborted' } }]);
     const kept = held(r);
     expect(kept.length).toBeGreaterThan(2);
-    expect(r.disk.list('snap/tmp-store').sort()).toEqual(kept.sort());
+    expect(r.disk.list('snap/tmp-store')).toHaveLength(kept.length);
     // The leader goes on as well.
     leader.change(300);
     const second = await leader.body(parseHeld(JSON.stringify(r.inbox.held))?.files);
@@ -44,6 +44,42 @@ describe('a store', () => {
     await r.settle();
     expect(next.outcomes).toEqual([{ refusal: undefined, index: leader.model.index }]);
     r.compare(leader.model.index, leader);
+  });
+
+  describe('after a restart of the receiver', () => {
+    async function interrupted(): Promise<{ readonly leader: Leader; readonly r: Receiver }> {
+      const [leader, r] = [new Leader(), new Receiver()];
+      const body = await leader.body();
+      r.begin().send(body.subarray(0, body.length * 0.7));
+      await r.settle();
+      return { leader, r };
+    }
+
+    it('resumes with the segments that have arrived', async () => {
+      const { leader, r } = await interrupted();
+      const segments = Object.entries(r.inbox.held.files).filter(([name]) => name.endsWith('.seg'));
+      r.restart();
+      expect(segments.length).toBeGreaterThan(0);
+      expect(r.inbox.held.files).toEqual(Object.fromEntries(segments));
+      const d = r.begin().send(await leader.body(r.inbox.held.files));
+      await r.settle();
+      expect(d.outcomes).toEqual([{ refusal: undefined, index: leader.model.index }]);
+      r.compare(leader.model.index, leader);
+    });
+
+    it('is removed if no transfer resumes', async () => {
+      const { r } = await interrupted();
+      r.restart();
+      while (r.clock.turn());
+      expect(r.disk.list('snap')).toEqual([]);
+    });
+
+    it('is removed at once if the disk is nearly full', async () => {
+      const { r } = await interrupted();
+      r.freeBytes = mebibyte;
+      r.restart();
+      expect([r.disk.list('snap'), held(r)]).toEqual([[], []]);
+    });
   });
 
   it('has none of the files of another leader', async () => {
