@@ -1,9 +1,9 @@
 /** Opens a store for reading only: a bbolt file, or the revision log of a data directory. */
 import { DiskError, type DiskLock } from '../../base/disk.ts';
-import { bucketNames, type BucketName } from '../../store/backend.ts';
+import { bucketNames, type BucketName, CorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
-import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
+import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
 import { coverRows, openCovered } from './cover-damage.ts';
 import { OfflineError } from './errors.ts';
@@ -84,6 +84,7 @@ async function openRevisionLog(tool: Tool, dir: string, locked: boolean): Promis
       opensDamaged: tool.salvage !== undefined,
     };
     const backend = openCovered(overlay, dir, () => openBackend(options), tool.salvage);
+    reportTornTail(tool, backend);
     if (tool.salvage !== undefined) coverRows(overlay, backend, tool.salvage);
     const view = backend.view();
     return {
@@ -107,6 +108,16 @@ async function openRevisionLog(tool: Tool, dir: string, locked: boolean): Promis
     lock?.release();
     throw error;
   }
+}
+
+/** A member gets these writes from its WAL again; a tool that reads only the store does not. */
+function reportTornTail({ salvage, storageLog }: Tool, { tornAtOpen, lastMain }: LogBackend): void {
+  if (tornAtOpen === undefined) return;
+  const { path, offset, bytes } = tornAtOpen;
+  const what = `the last ${bytes} bytes are an unfinished or corrupt commit; the store ends at revision ${lastMain}, without later writes`;
+  if (salvage !== undefined) salvage.leftOut(new CorruptError({ path, offset, what }));
+  else
+    storageLog.warn('the last commit of the store is unfinished or corrupt, and was dropped', { path, offset, bytes, revision: lastMain });
 }
 
 /**

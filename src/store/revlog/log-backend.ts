@@ -53,6 +53,7 @@ import { LogScan, type LogSnapshot } from './log-scan.ts';
 import type { LogStore } from './log-store.ts';
 import { LostRows } from './lost-rows.ts';
 import { openOldRows } from './old-rows.ts';
+import type { TornTail } from './replay.ts';
 import { committedFiles } from './store-files.ts';
 import type { SegmentHelper } from './segment-rows.ts';
 import { StoreParts } from './store-parts.ts';
@@ -170,6 +171,11 @@ export class LogBackend implements Backend {
   /** Buckets that lost entries to such damage. */
   get incompleteAtOpen(): readonly BucketName[] {
     return this.#parts.replayed.incomplete;
+  }
+
+  /** What was cut off the log as a torn write. Damage to the last commit before a crash looks the same. */
+  get tornAtOpen(): TornTail | undefined {
+    return this.#parts.replayed.torn;
   }
 
   // Raft position.

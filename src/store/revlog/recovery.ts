@@ -22,6 +22,8 @@ export interface Tail {
   readonly end: number;
   readonly commit: CommitState | undefined;
   readonly cutBytes: number;
+  /** Whether those bytes contain a record that is not intact: a torn write, or damage to the last commit. */
+  readonly isTorn: boolean;
   /** Whether there are damaged records before the end. */
   readonly isDamaged: boolean;
   /**
@@ -46,6 +48,7 @@ export function findTail(f: LogFile, from: number, durable: LogPosition, passOve
   let end = from;
   let commit: CommitState | undefined;
   let isDamaged = false;
+  let isTorn = false;
   const takeDamaged: TakeDamaged = (b, at, offset) => {
     if (passOver === undefined) return undefined;
     // If nothing proves that this part was durable, the log has a torn tail here.
@@ -69,6 +72,7 @@ export function findTail(f: LogFile, from: number, durable: LogPosition, passOve
     if (durableBehind(f, error.offset)) throw error;
     // An unreadable sector may have contained anything.
     if (f.badSector !== undefined) throw f.badSector;
+    isTorn = true;
   }
   const isShort = comparePositions({ segment: f.last, offset: end }, durable) < 0;
   const lostCommit = isShort && isDamaged && f.last === durable.segment && size >= durable.offset;
@@ -78,7 +82,7 @@ export function findTail(f: LogFile, from: number, durable: LogPosition, passOve
       offset: end,
       what: `the log ends here, and was durable up to segment ${durable.segment}, offset ${durable.offset}`,
     });
-  return { end, commit, cutBytes: size - end, isDamaged, lostCommit };
+  return { end, commit, cutBytes: size - end, isTorn, isDamaged, lostCommit };
 }
 
 /**

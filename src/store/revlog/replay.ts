@@ -60,6 +60,12 @@ interface Building {
   readonly row: RowReader;
 }
 
+export interface TornTail {
+  readonly path: string;
+  readonly offset: number;
+  readonly bytes: number;
+}
+
 export class Replay {
   readonly #parts: StoreParts;
   /** The position up to which the log was durable when the index was last written. */
@@ -70,6 +76,8 @@ export class Replay {
    * Buckets whose content is incomplete because of such damage: it does not match the last commit.
    */
   readonly incomplete: BucketName[] = [];
+  /** The end of the log that was cut off, if it had a record that is not intact. */
+  torn: TornTail | undefined;
   /** Newest revision that can be in the last segment. */
   #mainMax = 0;
   /** The last row that was replayed. */
@@ -154,6 +162,7 @@ export class Replay {
     this.#mainMax = found.commit?.lastMain ?? 0;
     tail.sealed = false;
     tail.end = found.end;
+    if (found.isTorn) this.torn = { path: tail.path, offset: found.end, bytes: found.cutBytes };
     if (found.lostCommit) this.#keepCut(tail, found.end, found.cutBytes);
     if (tail.file.size() > found.end) {
       tail.file.truncate(found.end);

@@ -48,7 +48,7 @@ export class StoreParts {
   readonly commits: Commits;
   readonly rewrites: RewriteSchedule;
   /** What the replay of the log found. */
-  readonly replayed: Pick<Replay, 'damaged' | 'incomplete'>;
+  readonly replayed: Pick<Replay, 'damaged' | 'incomplete' | 'torn'>;
 
   /** Why the store cannot be written any more. */
   failure: DiskError | IndexLostError | undefined;

@@ -133,7 +133,9 @@ describe('a salvage', () => {
   const keyOf = (main: number): string => `key${1000 + main}`;
 
   /** A closed store of revisions 2 to 201. Each row has 128 bytes, and each commit 20 rows and a user. */
-  async function closed(options: { readonly segmentBytes?: number; readonly rewritten?: boolean } = {}): Promise<Disk> {
+  async function closed(
+    options: { readonly segmentBytes?: number; readonly rewritten?: boolean; readonly crashed?: boolean } = {},
+  ): Promise<Disk> {
     const disk = newDisk();
     const { clock, log } = toolOn(disk);
     disk.mkdir(dir, 0o700);
@@ -151,7 +153,8 @@ describe('a salvage', () => {
       backend.kill(key, { main: 2, sub: 0 });
       await backend.defragment();
     }
-    await backend.close();
+    if (options.crashed === true) backend.abandon();
+    else await backend.close();
     return disk;
   }
 
@@ -202,6 +205,13 @@ describe('a salvage', () => {
     disk.unlink(`${dir}/index.ckpt`);
     damage(disk, (file) => file.write('XXXX', file.indexOf('user41')));
     expect((await salvaged(disk)).lines).toContain('entries of authUsers; check them');
+  });
+
+  it('lists a corrupt last commit before a crash, which looks like a torn one', async () => {
+    const disk = await closed({ crashed: true });
+    damage(disk, (file, rowAt) => file.write('w', rowAt(200) + 100));
+    const { lost, lines } = await salvaged(disk);
+    expect([lost[0], lines]).toEqual([182, [expect.stringContaining('revision 181')]]);
   });
 
   it('says where the store ends when its last commit is lost', async () => {
