@@ -124,7 +124,7 @@ class Replacement {
       takeNote();
     }
     if (next === undefined && !(await this.#add())) return this.run();
-    if (!(await this.#started(plan.oldClientUrls))) return this.#later(old !== undefined && !goesFirst(was));
+    if (!(await this.#started(plan.oldClientUrls, health))) return this.#later(old !== undefined && !goesFirst(was));
     const stays = old === undefined || goesFirst(was) ? undefined : old;
     await this.#promote(stays);
     if (stays !== undefined) {
@@ -196,14 +196,17 @@ class Replacement {
   }
 
   /** Prints the command to start the new member, unless already done, and waits until it runs. */
-  async #started(replaced: readonly string[]): Promise<boolean> {
+  async #started(replaced: readonly string[], health: readonly MemberPresence[]): Promise<boolean> {
     const { members } = await this.#planner.look();
     const next = this.#planner.nextOf(members);
     if (next === undefined) throw new CommandError(ExitCode.Error, `${this.#name} was removed again by somebody else`);
     if (next.name !== '') return true;
     const { flags } = this.#inv;
     const how = { user: flags.string('user').replace(/:.*/s, ''), certificate: flags.string('cert') !== '' };
-    stdout(startLines(this.#planner.name, this.#planner.urls, members, how, replaced));
+    const quotas = health.map((m) => m.status?.dbSizeQuota ?? 0);
+    // A negative quota is no limit.
+    const quotaBytes = quotas.find((bytes) => bytes < 0) ?? Math.max(0, ...quotas);
+    stdout(startLines(this.#planner.name, this.#planner.urls, members, how, replaced, quotaBytes));
     const limitMs = this.#inv.flags.duration('for');
     if (limitMs <= 0) return false;
     return this.#until(

@@ -5,7 +5,7 @@
  * after an interruption.
  */
 import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
-import { Cluster } from '../../api/gen/methods.ts';
+import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { type Log, silentLog } from '../../base/log.ts';
 import { compareMinors, serverVersion } from '../../base/version.ts';
@@ -24,6 +24,7 @@ import { openPeerTls, openTls, reservePorts } from '../../server/start/listeners
 import type { Undo } from '../../server/start/undo.ts';
 import { joinClient } from './join-client.ts';
 import { JoinError } from './join-error.ts';
+import { checkQuota } from './join-quota.ts';
 import { missingLink, type Presence } from './missing-link.ts';
 
 /**
@@ -115,6 +116,7 @@ class Joining {
   readonly #log: Log;
   readonly #client: Client;
   readonly #remote: RemoteClusterSource;
+  #isQuotaChecked = false;
 
   constructor(config: JoinOptions['config'], log: Log, client: Client, remote: RemoteClusterSource) {
     this.#config = config;
@@ -146,6 +148,7 @@ class Joining {
         throw new JoinError(
           `a gRPC proxy answers at ${this.#config.join.endpoints.join(', ')}, and does not tell who the members are: give the client URL of a member`,
         );
+      await this.#checkQuota();
       const own = members.find((m) => sameUrls(m.peerURLs, urls));
       const others = members.filter((m) => m !== own);
       const view = await this.#remote.members(others.flatMap((m) => m.peerURLs).sort(), peerMs);
@@ -187,6 +190,17 @@ class Joining {
       if (known === undefined || voters.length !== 2 || !isAwaited) throw error;
       return known;
     }
+  }
+
+  /** Skipped if the cluster does not report its status to this client. @throws JoinError if its data exceeds this member's quota */
+  async #checkQuota(): Promise<void> {
+    if (this.#isQuotaChecked) return;
+    const status = await this.#client.call(Maintenance.status, {}, { timeoutMs: callMs }).catch(() => undefined);
+    if (status === undefined) return;
+    this.#isQuotaChecked = true;
+    const problem = checkQuota(this.#config.quotaBackendBytes, status);
+    if (problem?.kind === 'exceeded') throw new JoinError(problem.text);
+    if (problem !== undefined) this.#log.warn('joining with a smaller quota', { reason: problem.text });
   }
 
   /** Known reasons against adding a member now. @throws JoinError for reasons that will not pass */

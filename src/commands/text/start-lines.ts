@@ -1,6 +1,7 @@
 /** The command lines that start a new member on its machine. */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { hostOf, isLoopback } from '../../client/hosts.ts';
+import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 
 /** Quotes a word for a shell if necessary. */
 export const word = (text: string): string => (/^[\w@%+=:,./[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
@@ -11,6 +12,12 @@ const clientFiles = ' --cert-file server.crt --key-file server.key';
 const clientAuthority = ' --trusted-ca-file ca.crt';
 const peerFiles = ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file ca.crt';
 const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
+
+/** No member reports these, so a printed command line cannot contain them. */
+export const otherSettingsText = 'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention.';
+
+/** Empty for the default, and if the quota is unknown (0). */
+const quotaFlag = (bytes: number): string => (bytes === 0 || bytes === defaultQuotaBytes ? '' : ` --quota-backend-bytes=${bytes}`);
 
 export interface NewMember {
   readonly name: string;
@@ -78,6 +85,7 @@ function clientPortOf(preferred: readonly number[], peerUrls: readonly string[],
 /**
  * @param members  of the cluster; may contain the new one, which is recognised by its URLs
  * @param replaced  client URLs of the member whose place it takes: clients may know its port
+ * @param quotaBytes  as the members report it; 0 if unknown
  */
 export function startLines(
   name: string,
@@ -85,6 +93,7 @@ export function startLines(
   members: readonly Member[],
   how?: Access,
   replaced: readonly string[] = [],
+  quotaBytes = 0,
 ): string {
   const join = [...new Set(members.flatMap((m) => joinableUrls(m.clientURLs, m.peerURLs)))];
   // Assume the same scheme and client port as for the other members.
@@ -97,9 +106,10 @@ export function startLines(
   const files = filesFor(own, peerUrls, how);
   return (
     `Start it on its machine, with an empty data directory${files === '' ? '' : ' and its certificates'}:\n\n` +
-    `  ${joinLine({ name, dataDir, peerUrls, clientUrl: own, join, how })}\n\n` +
+    `  ${joinLine({ name, dataDir, peerUrls, clientUrl: own, join, how })}${quotaFlag(quotaBytes)}\n\n` +
     `or an etcd, of the version that the others have:\n\n` +
     `  etcd --name ${word(name)} --data-dir ${word(dataDir)} --initial-cluster-state existing --initial-cluster ${word(initial)} --listen-peer-urls ${peers} ` +
-    `--initial-advertise-peer-urls ${peers} --listen-client-urls ${word(own)} --advertise-client-urls ${word(own)}${files}\n\n`
+    `--initial-advertise-peer-urls ${peers} --listen-client-urls ${word(own)} --advertise-client-urls ${word(own)}${files}${quotaFlag(quotaBytes)}\n\n` +
+    `${otherSettingsText}\n\n`
   );
 }

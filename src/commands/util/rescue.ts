@@ -16,7 +16,7 @@ import { hexId } from '../printers/simple.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { stdout } from '../process/output.ts';
 import { printable, toBytes } from '../text/quote.ts';
-import { joinableUrls, joinLine, word } from '../text/start-lines.ts';
+import { joinableUrls, joinLine, otherSettingsText, word } from '../text/start-lines.ts';
 import { calledAt } from './callers.ts';
 import type * as offlineTools from './offline.ts';
 import type { CopyRoom, Survivor } from './offline.ts';
@@ -107,7 +107,7 @@ export const rescue: CommandSpec = {
     stdout(
       `\n${newest.dataDir} is ready, and as it was in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with the flags that it always had.\n` +
         `When it serves, bring up each of the others with an empty data directory; never start them with their old ones:\n\n` +
-        `  ${join}\n`,
+        `  ${join}\n\n${otherSettingsText}\n`,
     );
     return 0;
   },

@@ -198,6 +198,7 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     ['two-clusters', [{}, {}, { clusterId: 8n }], 2],
     ['quota-near', [{ status: { dbSizeQuota: 21_000 } }]],
     ['quota-near', [{ status: { dbSizeQuota: 0 }, metrics: ['etcd_server_quota_backend_bytes 21000'] }]],
+    ['quotas-differ', [{}, { status: { dbSizeQuota: 2 ** 30 } }, {}]],
     ['fragmented', [{ status: { dbSize: 1e9, dbSizeInUse: 1e8 } }]],
     [
       'lagging',

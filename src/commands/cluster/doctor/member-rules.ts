@@ -1,4 +1,5 @@
 /** Findings about the members as a cluster: majority, versions, data, space, users. */
+import { humanBytes } from '../../../base/human-bytes.ts';
 import { compareVersions, minorText, serverVersion } from '../../../base/version.ts';
 import type { DowngradeInfo, Member } from '../../../api/gen/etcdserverpb.ts';
 import { findingsOf, leadsOwnCluster, type MemberLine, quotaNear } from '../../../client/cluster-health.ts';
@@ -33,6 +34,7 @@ export function* memberRules(c: Case): Generator<Finding, void> {
   yield* leaderByMetrics(c);
   yield* membership(c);
   yield* versions(c);
+  yield* quotas(c);
   yield* hashes(c);
   yield* damaged(c);
   yield* users(c);
@@ -221,6 +223,20 @@ function apartText(c: Case, a: bigint, b: bigint): [what: string, remedy: string
     `${c.nameOf(a)} (${urlOf(a)}) and ${c.nameOf(b)} (${urlOf(b)}) have no connection with each other${names === '' ? '' : `: without ${names}, nothing can be written`}`,
     `let each reach the peer URL of the other: see to firewalls, routes and names. On the machine of ${c.nameOf(a)}, this has to answer: curl -k ${urlOf(b)}/version; on that of ${c.nameOf(b)}: curl -k ${urlOf(a)}/version`,
   ];
+}
+
+/** The member with the smallest quota stops the writes of all. */
+function* quotas(c: Case): Generator<Finding, void> {
+  const known = c.lines().flatMap(({ id, status }) => (status === undefined || status.quota <= 0 ? [] : [{ id, quota: status.quota }]));
+  const largest = Math.max(...known.map((m) => m.quota));
+  for (const { id, quota } of known.filter((m) => m.quota < largest))
+    yield {
+      id: 'quotas-differ',
+      severity: 'warning',
+      member: id,
+      what: `${c.nameOf(BigInt(`0x${id}`))} has a smaller quota (${humanBytes(quota)}) than other members (${humanBytes(largest)}): all writes stop when it is reached`,
+      remedy: `restart it with --quota-backend-bytes=${largest}`,
+    };
 }
 
 function noSpace(c: Case, id: bigint): Finding {

@@ -200,6 +200,12 @@ describe('a member that is to join', () => {
     );
   });
 
+  it('has the quota of the cluster, unless that is the default', () => {
+    const flags = (quotaBytes: number): unknown =>
+      startLines('m2', ['http://10.0.0.2:2380'], [member('m1', 1)], undefined, [], quotaBytes).match(/--quota-backend-bytes=\S+/g);
+    expect([flags(2 ** 31), flags(8e9)]).toEqual([null, ['--quota-backend-bytes=8000000000', '--quota-backend-bytes=8000000000']]);
+  });
+
   it('has a client port that no other member on its machine has', () => {
     const at = (host: string, port: number): Member => ({
       ...member('m', port),

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import { Cluster } from '../../../../src/api/gen/methods.ts';
+import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { joinCluster, type JoinOptions, lookAtCluster } from '../../../../src/commands/server/join.ts';
@@ -68,6 +68,12 @@ const log = {
   info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields.reason)),
 } as Log;
 const join = async (): Promise<unknown> => [...(await joinCluster({ config, log, env: {} })).initialCluster];
+
+it('a member whose quota the data exceeds is refused before it is added', async () => {
+  member.on(Maintenance.status, () => ({ dbSize: 3 * 2 ** 30, dbSizeQuota: 2 ** 33 }));
+  await expect(join()).rejects.toThrow(`--quota-backend-bytes=${2 ** 33}`);
+  expect(added).toEqual([]);
+});
 
 describe('a new member', () => {
   const cluster = (): unknown => [
