@@ -17,6 +17,8 @@ export interface Http1Options {
   readonly upgrade?: UpgradeHandler | undefined;
   readonly peerOf: (socket: Duplex) => PeerInfo;
   readonly secureOf: (socket: Duplex) => boolean;
+  /** A connection without a request for this long, ms, is closed; default: never. */
+  readonly idleMs?: number | undefined;
 }
 
 /**
@@ -48,6 +50,8 @@ interface Line {
   ended: boolean;
   /** Reading will stop after the bytes that are already read. */
   stopping: boolean;
+  /** Closes the connection; runs while it has no request. */
+  idle?: Timer | undefined;
 }
 
 export class Http1Binding {
@@ -64,7 +68,7 @@ export class Http1Binding {
       // No limit, since streams stay open: handlers limit the time for a body. Node's check for
       // slow headers needs its interval.
       requestTimeout: 0,
-      // Idle connections stay open, as with etcd. Otherwise a client might send a request just as
+      // Idle connections of clients stay open, as with etcd. Otherwise a client might send a request just as
       // its connection is closed.
       keepAliveTimeout: 0,
       connectionsCheckingInterval: Math.min(5_000, Math.ceil(options.limits.headersMs / 4)),
@@ -100,6 +104,7 @@ export class Http1Binding {
   #know(socket: Duplex): void {
     const line: Line = { response: undefined, waiting: [], ended: false, stopping: false };
     this.#lines.set(socket, line);
+    this.#closeWhenIdle(socket, line);
     let timer: Timer | undefined;
     socket.on('end', () => {
       line.ended = true;
@@ -110,8 +115,14 @@ export class Http1Binding {
     });
     socket.on('close', () => {
       timer?.cancel();
+      line.idle?.cancel();
       this.#lines.delete(socket);
     });
+  }
+
+  #closeWhenIdle(socket: Duplex, line: Line): void {
+    const { idleMs, clock } = this.#options;
+    if (idleMs !== undefined && !socket.destroyed) line.idle = clock.after(idleMs, () => socket.destroy());
   }
 
   /** Closes idle connections at once, and others after their current requests. */
@@ -138,6 +149,7 @@ export class Http1Binding {
     const socket = req.socket;
     const line = this.#lines.get(socket);
     if (line === undefined) return;
+    line.idle?.cancel();
     const request = new Http1Request(req, this.#options.peerOf(socket), this.#options.secureOf(socket));
     const response = new Http1Response(res, request);
     const begin = (): void => {
@@ -162,6 +174,7 @@ export class Http1Binding {
       const next = line.waiting.shift();
       if (next === undefined) {
         if (this.#draining) this.#server.closeIdleConnections();
+        else this.#closeWhenIdle(socket, line);
         return;
       }
       if (line.waiting.length === pipelinedMax) socket.resume();
@@ -204,6 +217,7 @@ export class Http1Binding {
       this.#stay(req, socket, head);
       return;
     }
+    this.#lines.get(socket)?.idle?.cancel();
     socket.on('error', () => {});
     socket.once('finish', () => {
       const timer = this.#options.clock.after(closingMs, () => socket.destroy());

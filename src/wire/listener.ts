@@ -62,6 +62,8 @@ export interface ListenerOptions {
   readonly shared?: SharedConnections | undefined;
   /** Connections that this port takes although other ports have used up the limit. */
   readonly ownConnections?: number | undefined;
+  /** See `Http1Options.idleMs`. */
+  readonly idleMs?: number | undefined;
   /** The largest share of the limit that this port may use; default: 1. */
   readonly shareMax?: number | undefined;
 }
@@ -98,6 +100,7 @@ export class Listener {
       upgrade: options.grpcOnly === true ? undefined : options.upgrade,
       peerOf: peerOfSocket,
       secureOf: isSecure,
+      idleMs: options.idleMs,
     });
     this.#tls = options.tls === undefined ? undefined : this.#tlsServer(options.tls);
   }

@@ -20,6 +20,8 @@ export interface ListenAddress {
  * Connections that may wait until the port is served; about as many as in the kernel's own queue.
  */
 const waitingMax = 1024;
+/** Bytes that are read from a waiting connection, to see whether it has ended: more than a request of a probe. */
+const waitingBytesMax = 16 * 1024;
 /** Length of the kernel's queue while the process is busy. */
 const backlog = 4096;
 
@@ -41,7 +43,8 @@ export class Port {
   readonly #server: Server;
   /** Set this before the first connection arrives. */
   room: WaitingRoom = { shared: { open: 0 }, sharedMax: waitingMax, own: 0 };
-  #waiting: Socket[] = [];
+  /** With the function that ends the wait of each, and puts back what was read. */
+  readonly #waiting = new Map<Socket, () => void>();
   #serve: ((socket: Socket) => void) | undefined;
 
   protected constructor(server: Server) {
@@ -53,14 +56,40 @@ export class Port {
       }
       socket.on('error', () => socket.destroy());
       const { shared, sharedMax, own } = this.room;
-      const here = this.#waiting.length;
+      const here = this.#waiting.size;
       if (here >= waitingMax || (here >= own && shared.open >= sharedMax)) {
         socket.destroy();
         return;
       }
-      this.#waiting.push(socket);
-      shared.open++;
+      this.#wait(socket);
     });
+  }
+
+  /** Keeps a connection until the port is served, or its client gives up. Only reading it shows that. */
+  #wait(socket: Socket): void {
+    const { shared } = this.room;
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    const onData = (chunk: Buffer): void => {
+      chunks.push(chunk);
+      bytes += chunk.length;
+      if (bytes >= waitingBytesMax) socket.pause();
+    };
+    const onEnd = (): void => {
+      leave();
+      socket.destroy();
+    };
+    const leave = (): void => {
+      this.#waiting.delete(socket);
+      shared.open--;
+      socket.off('data', onData).off('end', onEnd).off('close', onEnd).pause();
+    };
+    this.#waiting.set(socket, () => {
+      leave();
+      if (bytes > 0 && !socket.destroyed) socket.unshift(Buffer.concat(chunks));
+    });
+    shared.open++;
+    socket.on('data', onData).on('end', onEnd).on('close', onEnd).resume();
   }
 
   /**
@@ -94,8 +123,9 @@ export class Port {
   }
 
   #takeWaiting(): Socket[] {
-    this.room.shared.open -= this.#waiting.length;
-    return this.#waiting.splice(0);
+    const sockets = [...this.#waiting.keys()];
+    for (const endWait of this.#waiting.values()) endWait();
+    return sockets;
   }
 
   /** Accepts no more connections. Existing ones belong to their server. */

@@ -452,3 +452,17 @@ describe('an offer to speak another protocol', () => {
     ]);
   });
 });
+
+it('a connection is closed after `idleMs` without a request, but not during one', async () => {
+  await start({ idleMs: 5000 });
+  const { socket } = dial(get('/'));
+  const { response } = await nth(1);
+  clock.advance(60_000);
+  const answered = new Promise((resolve) => socket.once('data', resolve));
+  response.end('late');
+  await answered;
+  await until(() => {
+    clock.advance(5000);
+    return socket.destroyed || socket.readableEnded;
+  });
+});
