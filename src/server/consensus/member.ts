@@ -151,6 +151,8 @@ export class Member implements MemberFacade, ReadyEvents {
   #confAnswer: (() => void) | undefined;
   #firstCommitTerm = 0;
   #soleVoter = false;
+  /** The term in which this member led when the process was paused, until a quorum has answered; else 0. */
+  #doubtedTerm = 0;
   heartbeatFailures = 0;
   /** Entries up to this index may have been written long before this member read them. */
   #lateUpTo: number;
@@ -225,6 +227,7 @@ export class Member implements MemberFacade, ReadyEvents {
       mono: () => clock.mono(),
       wake,
       spans: this.#spans,
+      mayBeDeposed: () => this.#mayBeDeposed(),
       timeoutStatus: (startMs) => this.#timeoutStatus(startMs),
     });
   }
@@ -703,8 +706,21 @@ export class Member implements MemberFacade, ReadyEvents {
   }
 
   suspended(ms: number): void {
-    if (!this.#soleVoter) this.leases.doubt();
     this.log.warn('the process did not run for longer than an election timeout', { took: formatDuration(ms) });
+    if (this.#soleVoter) return;
+    this.leases.doubt();
+    if (!this.isLeader) return;
+    this.#doubtedTerm = this.#raft.term;
+    this.reads.read(() => {
+      this.#doubtedTerm = 0;
+      this.loop.wake();
+    });
+  }
+
+  /** After a pause, requests may be read from their sockets before the tick that reports it. */
+  #mayBeDeposed(): boolean {
+    if (this.#soleVoter) return false;
+    return this.#doubtedTerm === this.#raft.term || this.clock.mono() - this.loop.lastTickMs > this.config.electionMs;
   }
 
   diskStalled(ms: number): void {

@@ -77,6 +77,8 @@ export interface ProposalsOptions {
   readonly mono: () => number;
   readonly wake: () => void;
   readonly spans: RaftSpans;
+  /** Whether this member still acts as the leader, but may have been replaced. Proposals wait meanwhile. */
+  readonly mayBeDeposed?: () => boolean;
   /** The timeout error for a request that began at `startMs`. */
   readonly timeoutStatus: (startMs: number) => Status;
 }
@@ -248,6 +250,8 @@ export class Proposals {
     const { raft } = this.#options;
     if (raft.lead === 0n) return;
     const leads = raft.state === StateType.Leader;
+    // The next leader would drop these entries, and their callers would wait for the timeout.
+    if (leads && this.#options.mayBeDeposed?.() === true) return;
     const held: PendingProposal[] = [];
     const data: Uint8Array[] = [];
     for (const proposal of this.#notYetProposed) {
