@@ -442,7 +442,7 @@ export class SharedDiskThread {
   #break(cause: unknown): void {
     if (this.#broken !== undefined) return;
     this.#drain();
-    this.#broken = new DiskError({ code: 'EIO', op: 'thread', path: this.name, cause });
+    this.#broken = new DiskError({ code: failureCode(cause), op: 'thread', path: this.name, cause });
     this.#failAll();
   }
 
@@ -456,6 +456,11 @@ export class SharedDiskThread {
       this.jobDone(job, this.#broken, 0);
     }
   }
+}
+
+/** A worker cannot start without descriptors. Node names that error only in the message. */
+function failureCode(cause: unknown): string {
+  return /\bE[MN]FILE\b/.exec(cause instanceof Error ? cause.message : '')?.[0] ?? 'EIO';
 }
 
 /** Whether a job only writes and syncs up to some hundred kilobytes. */

@@ -304,7 +304,12 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   const running = runningServer(options, { made, store, table, metrics, times, audit, ports, front, fatality, endWaits, stopAll });
   options.onBuilt?.(running);
 
+  const corruption = new CorruptionMonitor(member, transport);
+  // Before raft starts, so that a member with other data never votes, and is not asked for its hash.
+  if (config.initialCorruptCheck && initialized) await corruption.checkAtStart();
   await new Promise<void>((resolve) => {
+    // A member that is stopped during its start never serves.
+    if (member.stopped) return;
     member.start(resolve);
     if (side !== undefined) peerHandler = side.handler;
     undo.push(() => member.stop());
@@ -314,8 +319,6 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   });
   const upkeep = new TimesUpkeep({ member, transport, times });
   undo.push(() => upkeep.stop());
-  const corruption = new CorruptionMonitor(member, transport);
-  if (config.initialCorruptCheck && initialized) await corruption.checkAtStart();
   corruption.start();
   undo.push(() => corruption.stop());
   const compaction = startAutoCompaction(member, log);

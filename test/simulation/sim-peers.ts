@@ -6,6 +6,7 @@ import { type MemberId, type Message, MessageType } from '../../src/raft/types.t
 import type { RemoteClusterSource, RemoteClusterView } from '../../src/server/membership/remote-cluster.ts';
 import type { LeaseInfo, MemberDone } from '../../src/server/consensus/facade.ts';
 import {
+  type PeerAddress,
   peerHashOf,
   type PeerHash,
   type PeerTransport,
@@ -54,6 +55,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   #redial: Timer | undefined;
   #server: RunningServer | undefined;
   #stopped = false;
+  /** Until raft starts, the peer port refuses everything. */
+  #isStarted = false;
   #thread: DiskThread | undefined;
   #uploads = 0;
   #inbox: StoreInbox | undefined;
@@ -67,6 +70,11 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   bind(server: RunningServer): void {
     this.#server = server;
+    const start = server.member.start.bind(server.member);
+    server.member.start = (ready) => {
+      this.#isStarted = true;
+      start(ready);
+    };
   }
 
   /** To whom streams are held open. */
@@ -110,7 +118,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   receive(m: Message, from: Process): string | undefined {
     const process = this.#process;
     const server = this.#server;
-    if (server === undefined || !process.alive || this.#stopped) return 'raft is not running';
+    if (server === undefined || !process.alive || this.#stopped || !this.#isStarted) return 'raft is not running';
     const { member } = server;
     if (member.cluster.isRemovedForGood(m.from)) {
       // The sender's stream is answered: gone. Not that of a member that only passes on what the removed one asked.
@@ -379,7 +387,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const here = process.machine.number;
     network.send(here, to.number, true, false, () => {
       const there = to.process;
-      if (there?.server === undefined || !there.alive) {
+      if (there?.server === undefined || !there.alive || !there.peers.#isStarted) {
         network.send(to.number, here, true, false, () => finish(undefined));
         return;
       }
@@ -395,9 +403,9 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   #eachPeer<T>(
     handle: (server: RunningServer, answer: (value: T | undefined) => void) => void,
     done: (all: ReadonlyMap<MemberId, T | undefined>) => void,
+    ids = [...this.#known.keys()],
   ): void {
     const all = new Map<MemberId, T | undefined>();
-    const ids = [...this.#known.keys()];
     let left = ids.length;
     if (left === 0) return done(all);
     for (const id of ids) {
@@ -412,12 +420,16 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.#eachPeer<PeerVersion>((s, answer) => answer({ server: serverVersion, cluster: s.member.cluster.version ?? 'not_decided' }), done);
   }
 
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void): void {
-    this.#eachPeer<PeerHash>((s, answer) => {
-      s.member.kv.hashByRev(Math.max(rev, 0), (error, result) =>
-        answer(error !== undefined || result === undefined ? undefined : peerHashOf(result, s.member.kv.currentRev)),
-      );
-    }, done);
+  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void, members?: readonly PeerAddress[]): void {
+    this.#eachPeer<PeerHash>(
+      (s, answer) => {
+        s.member.kv.hashByRev(Math.max(rev, 0), (error, result) =>
+          answer(error !== undefined || result === undefined ? undefined : peerHashOf(result, s.member.kv.currentRev)),
+        );
+      },
+      done,
+      members?.map((m) => m.id),
+    );
   }
 
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {

@@ -38,8 +38,10 @@ export interface PeerTransport {
   /**
    * Content hashes of the other members at `rev`, for corruption checks; undefined for members
    * without one.
+   *
+   * @param members  whom to ask instead of the peers, which are added only when raft starts
    */
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void): void;
+  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void, members?: readonly PeerAddress[]): void;
   /** The same for one member. */
   hashAt?(id: MemberId, rev: number, done: (hash: PeerHash | undefined) => void): void;
   /**
@@ -90,6 +92,11 @@ export interface StoreSource {
   files(): Promise<{ readonly message: Message; readonly files: StoreFiles }>;
   /** Sends the snapshot as rows instead, by `sendSnapshot`. */
   asRows(): void;
+}
+
+export interface PeerAddress {
+  readonly id: MemberId;
+  readonly peerUrls: readonly string[];
 }
 
 export interface PeerLink {

@@ -19,16 +19,21 @@ export interface HealthMetrics {
   readonly ranged: (ok: boolean, ms: number) => void;
 }
 
+const notServing = 'client ports are not served';
+
 type Check = (done: (failure: string | undefined) => void) => void;
 
 export class HealthPages {
   readonly #member: MemberFacade;
   readonly #log: Log;
   readonly #metrics: HealthMetrics;
+  readonly #servesClients: () => boolean;
   readonly #live: ReadonlyMap<string, Check>;
   readonly #ready: ReadonlyMap<string, Check>;
 
-  constructor(member: MemberFacade, log: Log, metrics: HealthMetrics) {
+  /** @param servesClients  false during the start and a graceful shutdown, when only a metrics port answers */
+  constructor(member: MemberFacade, log: Log, metrics: HealthMetrics, servesClients: () => boolean) {
+    this.#servesClients = servesClients;
     this.#member = member;
     this.#log = log;
     this.#metrics = metrics;
@@ -59,7 +64,9 @@ export class HealthPages {
       if (check === undefined && path !== root) return false;
       if (refuseMethod(request, response)) return true;
       if (check === undefined) {
-        this.#run(type, checks, query, response);
+        // etcd has no such check, so it is listed only when it fails.
+        if (type === 'readyz' && !this.#servesClients()) respondText(response, 503, `[-]serving_clients failed: ${notServing}\n`);
+        else this.#run(type, checks, query, response);
         return true;
       }
       this.#run(type, new Map([[name, check]]), query, response);
@@ -92,6 +99,11 @@ export class HealthPages {
     }
     if (!serializable && this.#member.leader === 0n) {
       answer('RAFT NO LEADER');
+      return;
+    }
+    // With `serializable`, this is a liveness probe: a supervisor must not end a member that is starting.
+    if (!serializable && !this.#servesClients()) {
+      answer(`RANGE ERROR:${notServing}`);
       return;
     }
     this.#read(serializable, (failure) => answer(failure === undefined ? '' : `RANGE ERROR:${failure}`));

@@ -1,5 +1,5 @@
 /**
- * Checks that all members have the same data: before serving (gate InitialCorruptCheck), at
+ * Checks that all members have the same data: before raft starts (gate InitialCorruptCheck), at
  * intervals (`--corrupt-check-time`) and after compactions (gate CompactHashCheck), by comparing
  * hashes of revisions (F-10). A single member has nothing to compare.
  *
@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { bareRevision, peerHashOf, type PeerHash, type PeerTransport } from '../consensus/peer-transport.ts';
+import { bareRevision, type PeerAddress, peerHashOf, type PeerHash, type PeerTransport } from '../consensus/peer-transport.ts';
 import { onComplete } from '../consensus/proposals.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import { idText } from '../membership/ids.ts';
@@ -73,13 +73,20 @@ export class CorruptionMonitor {
     for (const t of this.#timers) t.cancel();
   }
 
-  /** The check before serving. @throws CorruptionFound */
+  /**
+   * The check before raft starts. Peers that are down or starting are skipped. A different hash is
+   * this member's fault unless a majority of the voters has its own. @throws CorruptionFound
+   */
   async checkAtStart(): Promise<void> {
-    const { memberId } = this.#member;
+    const { memberId, cluster } = this.#member;
+    const members = cluster.members();
+    const others = members.filter((m) => m.id !== memberId);
+    const agreeing = new Set([memberId]);
     this.#log.info('starting initial corruption check', { 'local-member-id': memberId });
     const own = await this.#ownHash();
     let mismatches = 0;
-    for (const [id, peer] of own === undefined ? [] : await this.#peerHashes(own.hashRevision)) {
+    for (const [id, peer] of own === undefined ? [] : await this.#peerHashes(own.hashRevision, others)) {
+      if (own !== undefined && peer !== undefined && agrees(own, peer)) agreeing.add(id);
       if (peer === undefined) {
         this.#log.warn('cannot fetch hash from remote peer', { 'local-member-id': memberId, 'remote-peer-id': id });
       } else if (own !== undefined && peer.hash !== own.hash) {
@@ -101,8 +108,14 @@ export class CorruptionMonitor {
         }
       }
     }
-    if (mismatches > 0) throw new CorruptionFound(`${idText(memberId)} found data inconsistency with peers`);
-    this.#log.info('initial corruption checking passed; no corruption', { 'local-member-id': memberId });
+    const voters = members.filter((m) => !m.isLearner);
+    const isConfirmed = agreeing.size > 1 && voters.filter((m) => agreeing.has(m.id)).length > voters.length / 2;
+    if (mismatches === 0) this.#log.info('initial corruption checking passed; no corruption', { 'local-member-id': memberId });
+    else if (isConfirmed)
+      this.#log.error('a majority has the data of this member; replace the peers with different hash values', {
+        'local-member-id': memberId,
+      });
+    else throw new CorruptionFound(`${idText(memberId)} found data inconsistency with peers`);
   }
 
   /** Compares current revisions; only on the leader. */
@@ -237,8 +250,8 @@ export class CorruptionMonitor {
     });
   }
 
-  #peerHashes(rev: number): Promise<PeerHashes> {
-    return new Promise((resolve) => this.#transport.hashes(rev, resolve));
+  #peerHashes(rev: number, members?: readonly PeerAddress[]): Promise<PeerHashes> {
+    return new Promise((resolve) => this.#transport.hashes(rev, resolve, members));
   }
 
   /** Runs one check at a time, and only on the leader. */

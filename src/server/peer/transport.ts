@@ -9,7 +9,7 @@ import type { Log } from '../../base/log.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import type { LeaseInfo, MemberDone } from '../consensus/facade.ts';
-import type { PeerHash, PeerLink, PeerTransport, PeerVersion, StoreSource } from '../consensus/peer-transport.ts';
+import type { PeerAddress, PeerHash, PeerLink, PeerTransport, PeerVersion, StoreSource } from '../consensus/peer-transport.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import type { BackendView, CorruptError, Revision, StoreFiles } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
@@ -325,11 +325,19 @@ export class HttpTransport implements PeerTransport {
         }
         answer(version);
       });
-    this.#eachPeer<PeerVersion>(ask, done);
+    this.#askEach(this.#peers, ask, done);
   }
 
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void): void {
-    this.#eachPeer<PeerHash>((peer, answer) => this.#hashOf(peer, rev, answer), done);
+  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void, members?: readonly PeerAddress[]): void {
+    if (members === undefined) return this.#askEach(this.#peers, (peer, answer) => this.#hashOf(peer, rev, answer), done);
+    const ask = (urls: readonly string[], answer: (hash: PeerHash | undefined) => void): void => {
+      const client = this.#clientFor(urls);
+      this.#hashOf({ client }, rev, (hash) => {
+        client.close();
+        answer(hash);
+      });
+    };
+    this.#askEach(new Map(members.map((m) => [m.id, m.peerUrls])), ask, done);
   }
 
   hashAt(id: MemberId, rev: number, done: (hash: PeerHash | undefined) => void): void {
@@ -338,7 +346,7 @@ export class HttpTransport implements PeerTransport {
     else this.#hashOf(peer, rev, done);
   }
 
-  #hashOf({ client }: Peer, rev: number, done: (hash: PeerHash | undefined) => void): void {
+  #hashOf({ client }: Pick<Peer, 'client'>, rev: number, done: (hash: PeerHash | undefined) => void): void {
     askHash(client, { rev, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs }, done);
   }
 
@@ -397,14 +405,15 @@ export class HttpTransport implements PeerTransport {
     });
   }
 
-  #eachPeer<T>(
-    ask: (peer: Peer, answer: (value: T | undefined) => void) => void,
+  #askEach<P, T>(
+    peers: ReadonlyMap<MemberId, P>,
+    ask: (peer: P, answer: (value: T | undefined) => void) => void,
     done: (all: ReadonlyMap<MemberId, T | undefined>) => void,
   ): void {
     const all = new Map<MemberId, T | undefined>();
-    let left = this.#peers.size;
+    let left = peers.size;
     if (left === 0) return done(all);
-    for (const [id, peer] of [...this.#peers]) {
+    for (const [id, peer] of [...peers]) {
       ask(peer, (value) => {
         all.set(id, value);
         if (--left === 0 && !this.#stopped) done(all);
@@ -481,12 +490,17 @@ export class HttpTransport implements PeerTransport {
     this.#events?.removed(from);
   }
 
+  #clientFor(urls: readonly string[]): PeerClient {
+    const { dialMs, tls, localAddress } = this.#options;
+    return new PeerClient({ urls, dialMs, lookup: this.#lookup, tls, localAddress });
+  }
+
   #peerOptions(id: MemberId, urls: readonly string[]): PeerOptions {
-    const { clock, log, metrics, dialMs, readTimeoutMs, writeTimeoutMs, tls, localAddress } = this.#options;
+    const { clock, log, metrics, readTimeoutMs, writeTimeoutMs } = this.#options;
     return {
       id,
       own: this.own,
-      client: new PeerClient({ urls, dialMs, lookup: this.#lookup, tls, localAddress }),
+      client: this.#clientFor(urls),
       clock,
       log,
       metrics,

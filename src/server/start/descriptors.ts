@@ -14,6 +14,9 @@ const storeShare = 1 / 8;
 /** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
 export const ownPeerConnections = 64;
 
+/** Descriptors for the ports, threads, log and segments of each further member that a process embeds. */
+export const furtherMemberDescriptors = 64;
+
 const isFew = (descriptors: number): boolean => descriptors > 0 && descriptors < few.descriptors;
 
 /** The number of client connections for which there are enough file descriptors. */

@@ -2,7 +2,7 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
-import { connectionsBeside, isPlenty, ownPeerConnections } from './descriptors.ts';
+import { connectionsBeside, furtherMemberDescriptors, isPlenty, ownPeerConnections } from './descriptors.ts';
 import type { Undo } from './undo.ts';
 import type { Log } from '../../base/log.ts';
 import { HandlerTable } from '../../wire/call.ts';
@@ -40,18 +40,33 @@ import type { Tracing } from '../observe/tracing.ts';
 const requestMs = 5000;
 /** Time for clients to read the end of their streams and to disconnect, ms. */
 const graceMs = 2000;
+/** A connection to a peer port that has no request for this long is closed, ms, as in etcd. */
+const peerIdleMs = 5000;
 /** Clients that may wait at a port although other ports have used up the limit: as many as it takes once it is served. */
 const ownWaitingClients = 8;
 /** A port for metrics often has no authentication, and must not take all connections from clients. */
 const metricsShare = 1 / 4;
 
-const connectionCounts = new WeakMap<ServerConfig, SharedConnections>();
+/** The descriptors of one process: the connections of all its members, and how many members listen. */
+interface ProcessShare extends SharedConnections {
+  members: number;
+}
 
-/** The count that the ports of one member share. They are opened at different steps of its start. */
-function connectionsOf(config: ServerConfig): SharedConnections {
-  const shared = connectionCounts.get(config) ?? { open: 0 };
-  connectionCounts.set(config, shared);
+const processShares = new WeakMap<ProcessFigures | ServerConfig, ProcessShare>();
+
+/** The count that all ports of a process share. A member that knows nothing about its process has its own. */
+function connectionsOf(config: ServerConfig, figures: ProcessFigures | undefined): ProcessShare {
+  const shared = processShares.get(figures ?? config) ?? { open: 0, members: 0 };
+  processShares.set(figures ?? config, shared);
   return shared;
+}
+
+/** Registers a member. The reserve covers the files of one; those of further ones count as connections. */
+function addMember(shared: ProcessShare, undo: Undo): void {
+  if (++shared.members > 1) shared.open += furtherMemberDescriptors;
+  undo.push(() => {
+    if (shared.members-- > 1) shared.open -= furtherMemberDescriptors;
+  });
 }
 
 export interface Ports {
@@ -67,8 +82,10 @@ export const noPorts: Ports = { client: [], http: [], peer: [], metrics: [], con
 
 /** Binds the ports before any data is changed: if one is in use, no data directory is created. */
 export async function reservePorts(config: ServerConfig, log: Log, undo: Undo, figures?: ProcessFigures): Promise<Ports> {
+  const shared = connectionsOf(config, figures);
+  if (figures !== undefined) addMember(shared, undo);
   // Clients that wait for the member to be ready must leave it the descriptors to reach its peers.
-  const room = { shared: connectionsOf(config), sharedMax: wireLimits(config, figures).connectionsMax };
+  const room = { shared, sharedMax: wireLimits(config, figures).connectionsMax };
   const reserve = async (urls: readonly string[], own = ownWaitingClients): Promise<ReservedPort[]> => {
     const ports: ReservedPort[] = [];
     const listed = new Set(urls);
@@ -172,7 +189,9 @@ export async function openFront(parts: FrontParts): Promise<Front> {
     onHandlerError,
   });
   const noGrpc = new GrpcServer({ table: new HandlerTable(), limits, clock, onHandlerError });
-  const { routes, upgrade } = await pages({ options, member, table, metrics, observer, tracing, onHandlerError, times });
+  let state: 'starting' | 'serving' | 'draining' = 'starting';
+  const servesClients = (): boolean => state === 'serving' && !member.stopped;
+  const { routes, upgrade } = await pages({ options, member, table, metrics, observer, tracing, onHandlerError, times, servesClients });
   // Metrics ports check that a client's certificate matches its address, as in etcd; client ports
   // do not.
   const nameLookup =
@@ -190,13 +209,17 @@ export async function openFront(parts: FrontParts): Promise<Front> {
   const http1Only = true;
   const settleMs = requestMs + 2 * config.electionMs;
   const doors: (() => Promise<void>)[] = [];
-  const common = { log, shared: connectionsOf(config) };
+  const common = { log, shared: connectionsOf(config, options.figures) };
   const serveFront = (port: ReservedPort, listener: Listener): (() => Promise<void>) => {
+    if (state === 'starting') state = 'serving';
     doors.push(() => listener.finishCalls(settleMs));
     return serve(port, listener, graceMs);
   };
   return {
-    drain: async () => void (await Promise.all(doors.map((settle) => settle()))),
+    async drain() {
+      state = 'draining';
+      await Promise.all(doors.map((settle) => settle()));
+    },
     serveClients: (port) => serveFront(port, new Listener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
     // With TLS, a client may use HTTP/2, as in etcd.
     serveHttp: (port) =>
@@ -230,6 +253,7 @@ const heldShare = 0.25;
 
 interface PageParts extends Omit<FrontParts, 'tls' | 'audit'> {
   readonly observer: WireObserver;
+  readonly servesClients: () => boolean;
   readonly onHandlerError: (error: unknown) => void;
 }
 
@@ -268,7 +292,7 @@ async function pages(parts: PageParts): Promise<{ readonly routes: RoutesOptions
     member,
     gateway: gateway === undefined ? undefined : (request, response) => gateway.handle(request, response),
     serverVersion,
-    health: new HealthPages(member, log, metrics.health),
+    health: new HealthPages(member, log, metrics.health, parts.servesClients),
     metrics: () => metrics.text(),
     log,
     cors: config.cors,
@@ -323,8 +347,8 @@ export async function openPeerDoor(
   const [{ GrpcServer }, { Listener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
   const grpc = new GrpcServer({ table: new HandlerTable(), limits: wireLimits(config, options.figures), clock });
   // With few descriptors, peers and clients count together, so that the log can still open its files.
-  const shared = isPlenty(options.figures?.maxFds() ?? 0) ? { open: 0 } : connectionsOf(config);
-  const common = { grpc, log, shared, ownConnections: ownPeerConnections };
+  const shared = isPlenty(options.figures?.maxFds() ?? 0) ? { open: 0 } : connectionsOf(config, options.figures);
+  const common = { grpc, log, shared, ownConnections: ownPeerConnections, idleMs: peerIdleMs };
   const lookup =
     tls === undefined || config.peerTls.skipClientSanVerification
       ? undefined

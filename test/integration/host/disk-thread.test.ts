@@ -307,6 +307,13 @@ describe('the end', () => {
     expect(() => submit('b', [])).toThrow('open thread');
   });
 
+  it('of a worker that cannot start for lack of descriptors names that error', () => {
+    submit('a', [write('a')]);
+    worker.emit('error', new Error('Worker initialization failure: EMFILE'));
+    expect(told).toEqual(['a: thread t: EMFILE']);
+    handle.close();
+  });
+
   it('of a worker that breaks fails what is under way and what comes later', async () => {
     submit('done', [write('a')]);
     submit(

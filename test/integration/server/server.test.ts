@@ -10,6 +10,7 @@ import { CountedClock, CountedDisk } from '../../support/counted.ts';
 import type { PasswordHasher } from '../../../src/server/auth/password-hasher.ts';
 import { MessageType } from '../../../src/raft/types.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
+import { httpGet } from '../../support/member.ts';
 import { clock, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
 import { TestCluster } from '../../unit/server/consensus/cluster.ts';
 import { until } from '../../support/wait.mjs';
@@ -124,6 +125,31 @@ const differing: PeerTransport = {
 
 describe('with the gate InitialCorruptCheck', () => {
   const args = ['--feature-gates=InitialCorruptCheck=true'];
+
+  it('a member is alive during the check, and ready only after it', async () => {
+    const disk = new FaultyDisk(clock);
+    await (await startOn(disk)).stop();
+    let answer: Parameters<PeerTransport['hashes']>[1] | undefined;
+    let probes = '';
+    const starting = startOn(disk, {
+      args: [
+        ...args,
+        ...['client', 'peer', 'metrics'].map((kind) => `--listen-${kind}-urls=http://127.0.0.1:0`),
+        '--advertise-client-urls=http://127.0.0.1:1',
+      ],
+      listen: true,
+      transport: { ...nullTransport, hashes: (_rev, done) => (answer = done) },
+      onBuilt: ({ metricsUrls }) => (probes = metricsUrls[0] ?? ''),
+    });
+    const statuses = (): Promise<number[]> =>
+      Promise.all(['livez', 'readyz'].map(async (path) => (await httpGet(`${probes}/${path}`)).status));
+    await until('the check', () => answer !== undefined);
+    expect(await statuses()).toEqual([200, 503]);
+    answer?.(new Map());
+    const member = await starting;
+    expect(await statuses()).toEqual([200, 200]);
+    await member.stop();
+  });
 
   it('a member that was here before compares itself with the others, and leaves nothing open when it must not serve', async () => {
     const clock = new CountedClock();

@@ -5,9 +5,12 @@ import { silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import type { ProcessFigures } from '../../../../src/server/observe/server-metrics.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
+import type { ReservedPort } from '../../../../src/server/http/addresses.ts';
+import { furtherMemberDescriptors } from '../../../../src/server/start/descriptors.ts';
 import { openPeerDoor, openPeerTls, openTls, reservePorts, wireLimits } from '../../../../src/server/start/listeners.ts';
 import type { Undo } from '../../../../src/server/start/undo.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
+import { until } from '../../../support/wait.mjs';
 import { configOf as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -65,6 +68,30 @@ describe('the ports of a configuration', () => {
       socket.destroy();
     });
     expect(waited).toBe(20);
+  });
+
+  it('keep no place for clients that gave up, and lose nothing of those that wait', async () => {
+    const [port] = (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, undo)).client as [ReservedPort];
+    const [gone, waiting] = [connect(port.number, '127.0.0.1'), connect(port.number, '127.0.0.1')];
+    for (const socket of [gone, waiting]) socket.on('error', () => undefined).write('request');
+    await until('two waiting clients', () => port.room.shared.open === 2);
+    gone.end();
+    await until('one waiting client', () => port.room.shared.open === 1);
+    const received = await new Promise((resolve) => port.serve((socket) => socket.once('data', resolve).resume()));
+    expect([String(received), port.room.shared.open]).toEqual(['request', 0]);
+    waiting.destroy();
+  });
+
+  it('count together with those of other members in the process, which need descriptors for their files', async () => {
+    const figures = { maxFds: () => 400 } as ProcessFigures;
+    const reserve = async (steps: Undo): Promise<ReservedPort> =>
+      (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, steps, figures)).client[0] as ReservedPort;
+    const { shared } = (await reserve(undo)).room;
+    const undoSecond: Undo = [];
+    expect((await reserve(undoSecond)).room.shared).toBe(shared);
+    expect(shared.open).toBe(furtherMemberDescriptors);
+    for (const step of undoSecond) await step();
+    expect(shared.open).toBe(0);
   });
 
   it('one that is in use is told, and those taken before are given back', async () => {

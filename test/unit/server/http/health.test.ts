@@ -14,6 +14,7 @@ const noSpace = 1;
 let alarms: { readonly memberId: bigint; readonly alarm: number }[];
 let leader: bigint;
 let isLearner: boolean;
+let servesClients: boolean;
 let readError: Status | undefined;
 let rangeError: Error | undefined;
 const ranged: unknown[] = [];
@@ -44,7 +45,7 @@ const metrics = { success: figure, failures: figure, check: family, checks: fami
 /** Undefined for a path that is not one of these pages. */
 function ask(path: string, query = '', asked?: AskedFor): FakeResponse | undefined {
   const response = new FakeResponse();
-  const served = new HealthPages(member, silentLog, metrics).serve(
+  const served = new HealthPages(member, silentLog, metrics, () => servesClients).serve(
     path,
     new URLSearchParams(query),
     new FakeRequest(path, asked),
@@ -60,6 +61,7 @@ function get(path: string, query = ''): { readonly status: number; readonly body
 const status = (path: string, query?: string): number => get(path, query).status;
 
 beforeEach(() => {
+  servesClients = true;
   [alarms, leader, isLearner, readError, rangeError] = [[], 1n, false, undefined, undefined];
   ranged.length = 0;
 });
@@ -143,4 +145,10 @@ it('a check can be asked for alone, and the list of them', () => {
 
 it.each(['/health', '/livez', '/readyz', '/readyz/non_learner'])('%s is only read', (path) => {
   expect(ask(path, '', { method: 'POST' })).toMatchObject({ status: 405, headers: { allow: 'GET' }, text: 'Method Not Allowed\n' });
+});
+
+it('a member whose client ports are not served is alive, but not ready', () => {
+  servesClients = false;
+  expect([status('/readyz'), status('/readyz', 'exclude=linearizable_read'), status('/health')]).toEqual([503, 503, 503]);
+  expect([status('/livez'), status('/health', 'serializable=true')]).toEqual([200, 200]);
 });

@@ -21,6 +21,7 @@ const monitor = (peers: Readonly<Record<string, PeerHash | undefined>>): Corrupt
       clock: new RealClock(),
       isLeader: true,
       config: {},
+      cluster: { members: () => ['1', ...Object.keys(peers)].map((id) => ({ id: BigInt(id), isLearner: false })) },
       kv: {
         hashByRev: (_rev: number, done: (e: undefined, r: HashResult) => void) => done(undefined, own),
         compactionHashes: () => compactions,
@@ -44,7 +45,11 @@ describe('before serving', () => {
     await monitor({ 2: peer({ hash: 8, compactRevision: 60 }) }).checkAtStart();
   });
   it('refuses when a peer at the same compaction differs', async () => {
-    await expect(monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(CorruptionFound);
+    await expect(monitor({ 2: undefined, 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(CorruptionFound);
+    await expect(monitor({ 2: peer(), 3: peer({ hash: 8 }), 4: undefined }).checkAtStart()).rejects.toThrow(CorruptionFound);
+  });
+  it('passes beside a corrupt peer when a majority has the same data', async () => {
+    await monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkAtStart();
   });
 });
 
@@ -143,7 +148,7 @@ describe('where no key is visible', () => {
   });
   it('a member that sees nothing beside members that see keys is blamed', async () => {
     const peers = { 2: peer(), 3: peer({ hash: 6, compactRevision: bareRevision }) };
-    await expect(monitor(peers).checkAtStart()).rejects.toThrow(CorruptionFound);
+    await expect(monitor({ ...peers, 2: undefined }).checkAtStart()).rejects.toThrow(CorruptionFound);
     expect(await all(monitor(peers))).toEqual([3n, 3n]);
   });
   it('peers are told so, unless there was no compaction', () => {
