@@ -588,7 +588,7 @@ export class Client {
     return watcher;
   }
 
-  /** Asks the server for a progress mark: every watch then gets a batch without events. */
+  /** Asks the server for a progress notification, as `Watcher.requestProgress` does. */
   requestWatchProgress(): void {
     this.#watches.requestProgress();
   }

@@ -1,5 +1,5 @@
 /** Calls with failover, retry and login: the base of the client library. */
-import { Auth, type MethodDef } from '../api/gen/methods.ts';
+import { Auth, Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { Init } from '../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
@@ -267,6 +267,12 @@ export class Connection implements CallLayer {
     if (hangs) this.#balancer.hangs(slot);
     else this.#balancer.failed(slot);
   }
+
+  /** The etcd version of the member behind a stream. @throws RpcError @internal */
+  readonly versionOf = async (slot: Slot, options: CallOptions): Promise<string> => {
+    const metadata = await this.metadata(options, Infinity);
+    return (await slot.channel.unary(Maintenance.status, {}, { ...options, metadata })).version;
+  };
 
   /**
    * Logs in now rather than with the first call. Does nothing without user name and password.

@@ -22,6 +22,12 @@ export interface CallLayer {
    * @internal
    */
   streamFailed(slot: Slot, hangs?: boolean): void;
+  /**
+   * The etcd version of the member behind a stream. Absent where the member is part of this program.
+   * @throws RpcError
+   * @internal
+   */
+  readonly versionOf?: ((slot: Slot, options: CallOptions) => Promise<string>) | undefined;
   /** Logs in now rather than with the first call. @throws EtcdError */
   login(timeoutMs: number): Promise<void>;
   /**
@@ -72,6 +78,11 @@ export abstract class PassLayer implements CallLayer {
 
   streamFailed(slot: Slot, hangs?: boolean): void {
     this.below.streamFailed(slot, hangs);
+  }
+
+  /** @internal */
+  get versionOf(): CallLayer['versionOf'] {
+    return this.below.versionOf;
   }
 
   login(timeoutMs: number): Promise<void> {

@@ -15,6 +15,7 @@ import type { Slot } from './balancer.ts';
 import { sleep } from './connection.ts';
 import { EtcdError, isStaleToken, reasonOf, unreached, WatchCanceledError } from './errors.ts';
 import type { CallLayer } from './layer.ts';
+import { ordersProgress, ProgressRequests, type WatchOrigin } from './progress-requests.ts';
 import { mayRetry } from './retry.ts';
 import { allowMany } from './signals.ts';
 import { revisionOf } from './revision.ts';
@@ -40,6 +41,9 @@ const eventBytes = 200;
  * each message more slowly the more of them are unsent.
  */
 const creatingMax = 256;
+
+/** How long a member may take to report its version, ms. */
+const versionMs = 5000;
 
 /** Logins in a row that may fail to help before a watch ends. */
 const refusalsMax = 10;
@@ -75,12 +79,15 @@ const staleTexts: ReadonlySet<string> = new Set(
 
 /**
  * A batch of events. A revision is never split between batches. A batch without events is a
- * progress mark.
+ * progress notification.
  */
 export interface WatchBatch {
-  /** The changes, in order; empty for a progress mark. */
+  /** The changes, in order; empty for a progress notification. */
   readonly events: readonly Event[];
-  /** The store's revision at this batch. */
+  /**
+   * The store's revision at this batch. In a progress notification: a revision up to which this watch
+   * has delivered every event.
+   */
   readonly revision: number;
   /** The server's answer as received. */
   readonly raw: WatchAnswer;
@@ -113,6 +120,14 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   confirmed = false;
   /** When the watch was created: the search for a member is limited by this. @internal */
   readonly since = performance.now();
+  /** Its position on the current stream, once confirmed there. @internal */
+  origin: WatchOrigin = { requestsBefore: 0, confirmedAt: 0 };
+  /**
+   * Earlier events are repeats. Unlike `nextRevision`, progress notifications do not move it, so that
+   * a wrong one makes the watch drop nothing.
+   * @internal
+   */
+  repeatsBefore = 0;
   /** The server's answer that ended the watch. @internal */
   canceledBy: WatchResponse | undefined;
   readonly #ready = settling();
@@ -164,8 +179,9 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Asks the server for a progress mark: every watch of the client then gets a batch without
-   * events.
+   * Asks the server for a progress notification: every watch of the client then gets a batch without
+   * events. etcd ignores the request while a watch is catching up. Before 3.4.25 and 3.5.8 its answer
+   * proves nothing, so the batch has the revision that the watch was already known to have reached.
    */
   requestProgress(): void {
     this.#hub.requestProgress();
@@ -205,20 +221,25 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     return Math.min(confirmedAt + 1, this.#beginBy);
   }
 
-  /** Called by WatchClient. @internal */
-  receive(response: WatchResponse): void {
+  /**
+   * Called by WatchClient.
+   * @param isCovered  false for a progress notification that may have overtaken events of this watch
+   * @internal
+   */
+  receive(response: WatchResponse, isCovered = true): void {
     let events = this.#whole.take(response.events as Event[], response.fragment);
     const last = events.at(-1)?.kv.modRevision;
     if (response.fragment && last === undefined) return;
     // The server is further than the events that have arrived, so a program must not continue there.
-    const revision = response.fragment && last !== undefined ? last : revisionOf(response);
+    let revision = response.fragment && last !== undefined ? last : revisionOf(response);
     // After a reconnect, the server may repeat events. Only whole revisions are ever delivered, so
     // drop everything up to the last one.
     if (last !== undefined) {
-      if (last < this.nextRevision) return;
-      events = events.filter((e) => e.kv.modRevision >= this.nextRevision);
-      this.nextRevision = last + 1;
-    } else if (revision >= this.nextRevision) this.nextRevision = revision + 1;
+      if (last < this.repeatsBefore) return;
+      events = events.filter((e) => e.kv.modRevision >= this.repeatsBefore);
+      this.nextRevision = this.repeatsBefore = last + 1;
+    } else if (!isCovered) revision = Math.min(revision, this.nextRevision - 1);
+    else if (revision >= this.nextRevision) this.nextRevision = revision + 1;
     const batch: WatchBatch = { events, revision, raw: { ...response, fragment: false, events } as WatchAnswer };
     if (this.onBatch !== undefined) {
       this.onBatch(batch);
@@ -234,8 +255,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Called by WatchClient with a progress mark that the caller did not ask for: everything up to
-   * this revision was delivered.
+   * Called by WatchClient with a progress notification that the caller did not ask for: everything
+   * up to this revision was delivered.
    * @internal
    */
   passed(revision: number): void {
@@ -346,8 +367,20 @@ function bytesOf(batch: WatchBatch): number {
   return bytes;
 }
 
+/** What is known about the member of one stream, and about the progress requests sent to it. */
+interface StreamProgress {
+  readonly slot: Slot;
+  readonly requests: ProgressRequests;
+  /** Whether its notifications follow the events that they cover. Checked before the first request. */
+  order: 'unknown' | 'ordered' | 'unordered';
+  /** Requests that wait for that check. */
+  waiting: number;
+}
+
 /** The stream that all watches of a client share. */
 export class WatchClient {
+  /** Called with each answer to a progress request, after all watches have received it. */
+  onProgress: ((response: WatchResponse) => void) | undefined;
   readonly #connection: CallLayer;
   readonly #options: CallOptions;
   readonly #movesOn: boolean;
@@ -362,6 +395,7 @@ export class WatchClient {
   #uncreated = new Queue<Watcher>();
   readonly #byId = new Map<number, Watcher>();
   #stream: ClientStream<WatchRequest, WatchResponse> | undefined;
+  #progress: StreamProgress | undefined;
   #opening = false;
   #pause = resumeMs;
   #refusals = 0;
@@ -419,7 +453,29 @@ export class WatchClient {
   }
 
   requestProgress(): void {
-    this.#stream?.send({ progressRequest: {} });
+    const [stream, progress] = [this.#stream, this.#progress];
+    if (stream === undefined || progress === undefined) return;
+    const send = (): void => {
+      progress.requests.sent++;
+      stream.send({ progressRequest: {} });
+    };
+    if (progress.order !== 'unknown') send();
+    else if (progress.waiting++ === 0)
+      void this.#checkOrder(progress.slot).then((order) => {
+        progress.order = order;
+        for (; progress.waiting > 0; progress.waiting--) if (this.#stream === stream) send();
+      });
+  }
+
+  async #checkOrder(slot: Slot): Promise<StreamProgress['order']> {
+    try {
+      const version = await this.#connection.versionOf?.(slot, { metadata: this.#options.metadata, timeoutMs: versionMs });
+      return version === undefined || ordersProgress(version) ? 'ordered' : 'unordered';
+    } catch (error) {
+      // The old versions report theirs to anybody, so a member that refuses is a newer one.
+      const isRefused = error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
+      return isRefused ? 'ordered' : 'unknown';
+    }
   }
 
   /** Called by a watcher to pause: closes the watch at the server only. */
@@ -476,9 +532,10 @@ export class WatchClient {
 
   #askFor(watcher: Watcher): void {
     this.#creating.push(watcher);
+    watcher.origin = { requestsBefore: this.#progress?.requests.sent ?? 0, confirmedAt: Infinity };
     const { nextRevision, overlap } = watcher;
     const startRevision = overlap && nextRevision > 1 ? nextRevision - 1 : nextRevision;
-    // Without progress marks, a watch of keys that nobody changes would begin again where it first
+    // Without progress notifications, a watch of keys that nobody changes would begin again where it first
     // began, and end with an error when that is compacted by then.
     const more = { fragment: this.#connection.wantsFragments, ...watcher.request, progressNotify: true };
     this.#stream?.send({ createRequest: { ...more, startRevision, watchId: 0 } });
@@ -512,6 +569,8 @@ export class WatchClient {
           return;
         }
         this.#stream = stream;
+        const order = this.#connection.versionOf === undefined ? 'ordered' : 'unknown';
+        this.#progress = { slot, requests: new ProgressRequests(), order, waiting: 0 };
         stream.onMessage = (m) => this.#onMessage(m);
         stream.onEnd = (status) => this.#onEnd(slot, status);
         for (const w of this.#watchers) if (!w.resting) this.#create(w);
@@ -549,9 +608,8 @@ export class WatchClient {
       this.#createSome();
       return;
     }
-    // The answer to a progress request applies to all watches of the stream.
     if (m.watchId === -1) {
-      for (const w of this.#byId.values()) w.receive(m);
+      this.#onProgress(m);
       return;
     }
     const watcher = this.#byId.get(m.watchId);
@@ -560,8 +618,19 @@ export class WatchClient {
       this.#fail(watcher, m);
       return;
     }
+    this.#progress?.requests.responded(watcher.origin);
     if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true) watcher.passed(revisionOf(m));
     else watcher.receive(m);
+  }
+
+  /** The answer to a progress request goes to all watches of the stream. */
+  #onProgress(m: WatchResponse): void {
+    if (this.#progress === undefined) return;
+    const { requests, order } = this.#progress;
+    const origins = [...this.#byId.values()].map(({ origin }) => origin);
+    requests.notified(revisionOf(m), origins);
+    for (const w of this.#byId.values()) w.receive(m, order === 'ordered' && requests.covers(w.origin));
+    this.onProgress?.(m);
   }
 
   #onCreated(watcher: Watcher, m: WatchResponse): void {
@@ -589,6 +658,8 @@ export class WatchClient {
       }
     }
     watcher.id = m.watchId;
+    watcher.origin = { ...watcher.origin, confirmedAt: revisionOf(m) };
+    watcher.repeatsBefore = watcher.nextRevision;
     this.#byId.set(m.watchId, watcher);
     watcher.confirm(m);
   }

@@ -18,6 +18,7 @@ import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { isStaleReason, WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
 import type { CallLayer } from '../../client/layer.ts';
+import { revisionOf } from '../../client/revision.ts';
 import type { Identity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 
@@ -86,7 +87,6 @@ export class WatchHub {
   readonly #groups = new Map<string, WatchGroup>();
   readonly #onIdle: () => void;
   #users = 0;
-  #marked = false;
 
   constructor(options: {
     readonly identity: Identity;
@@ -100,6 +100,7 @@ export class WatchHub {
     this.clock = options.clock;
     this.metrics = options.metrics;
     this.client = new WatchClient(options.layer, { metadata: options.identity.metadata });
+    this.client.onProgress = (response) => this.onMark?.(revisionOf(response), response.header);
     this.onEvents = options.onEvents;
     this.#onIdle = options.onIdle;
   }
@@ -123,16 +124,6 @@ export class WatchHub {
     if (--this.#users > 0) return;
     this.client.close();
     this.#onIdle();
-  }
-
-  /** A progress mark applies to all watches, and every broadcast receives it in the same turn. */
-  marked(batch: WatchBatch): void {
-    if (this.#marked) return;
-    this.#marked = true;
-    process.nextTick(() => {
-      this.#marked = false;
-      this.onMark?.(batch.revision, batch.raw.header);
-    });
   }
 }
 
@@ -280,11 +271,11 @@ export class Broadcast {
       // Copy the list, since a receiver may leave while it is served.
       for (const r of [...this.#receivers]) r.events(header, encoded);
     } else {
-      // The server sends progress marks only to a watch that has caught up.
-      if (this.#place === 'past' || batch.revision + 1 >= this.nextRevision) this.#place = 'present';
+      // A notification that does not cover this watch has an older revision than the member's.
+      const hasCaughtUp = batch.revision === revisionOf(batch.raw);
+      if (hasCaughtUp && (this.#place === 'past' || batch.revision + 1 >= this.nextRevision)) this.#place = 'present';
       this.nextRevision = Math.max(this.nextRevision, batch.revision + 1);
-      if (batch.raw.watchId === -1) hub.marked(batch);
-      else {
+      if (batch.raw.watchId !== -1) {
         const header = encodeHeader(batch.raw.header);
         for (const r of [...this.#receivers]) r.progress(header, batch.revision);
       }

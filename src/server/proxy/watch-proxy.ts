@@ -293,13 +293,13 @@ class WatchSession {
   }
 
   /**
-   * Forwards a progress mark if all watchers of this stream have received everything before it.
-   * Returns whether it did.
+   * Forwards a progress notification if all watchers of this stream have received everything up to
+   * it, and nothing later: a client resumes after its revision. Returns whether it did.
    */
   marked(revision: number, header: ResponseHeader | undefined): boolean {
     if (this.over) return true;
     if (this.#lagging) return false;
-    for (const w of this.#watchers.values()) if ((broadcastOf(w)?.nextRevision ?? 0) <= revision) return false;
+    for (const w of this.#watchers.values()) if ((broadcastOf(w)?.nextRevision ?? 0) <= revision || w.lastRevision > revision) return false;
     this.send(controlMessage(encodeHeader(header, revision), invalidWatchId, {}));
     return true;
   }
@@ -335,6 +335,8 @@ function isEmptyRange({ key, rangeEnd }: WatchCreateRequest): boolean {
 
 class ProxyWatcher implements Receiver {
   nextRevision: number;
+  /** The revision of the last batch that it has received. */
+  lastRevision = 0;
   readonly #session: WatchSession;
   readonly #hub: WatchHub;
   readonly #id: WireWatchId;
@@ -370,6 +372,7 @@ class ProxyWatcher implements Receiver {
   events(header: Uint8Array, batch: EncodedBatch): void {
     if (batch.lastRevision < this.nextRevision) return;
     const from = this.nextRevision;
+    this.lastRevision = batch.lastRevision;
     this.nextRevision = batch.lastRevision + 1;
     if (!this.#noPut && !this.#noDelete && batch.firstRevision >= from && !this.#fragment) {
       this.#session.send([header, this.#idField, batch.whole]);

@@ -208,9 +208,7 @@ describe('an answer for all watches', () => {
     confirm(0);
     confirm(1);
     mark(-1, 12);
-    expect([marks, places(a, b)]).toEqual([[], [0, 0]]);
-    await turns();
-    expect(marks).toEqual([12]);
+    expect([marks, places(a, b)]).toEqual([[12], [0, 0]]);
     mark(-1, 13);
     await turns();
     expect([marks, a.told, b.told]).toEqual([[12, 13], [], []]);
