@@ -4,8 +4,10 @@ import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { errors, RpcError } from '../api/status.ts';
 import { emptyBytes } from '../base/bytes.ts';
 import type { Client } from './client.ts';
-import { WatchCanceledError } from './errors.ts';
+import { EtcdError, WatchCanceledError } from './errors.ts';
 import { revisionOf } from './revision.ts';
+import { WatchClient, type Watcher } from './watch.ts';
+import { isTsetcdMember } from './written.ts';
 
 export interface KeyChange {
   readonly kv: KeyValue;
@@ -36,7 +38,7 @@ export interface KeyHistory {
   readonly changes: readonly KeyChange[];
   /**
    * Changes up to this revision are compacted; the first entry is then the pair as it was at that
-   * revision. 0: nothing is compacted.
+   * revision. 0: nothing is compacted, or `limit` was reached before.
    */
   readonly compacted: number;
   /** Whether `limit` left out older changes. */
@@ -45,6 +47,20 @@ export interface KeyHistory {
 
 /** Pause before the server is asked again how far the watch has come, ms. */
 const askAgainMs = 100;
+
+/**
+ * The longest history that is read from an etcd unless the user insists, revisions. For each 1,000
+ * revisions that etcd sends to a watch, it reads all the remaining ones, and blocks writes meanwhile.
+ */
+export const etcdRevisionsMax = 10_000;
+
+/** With a `limit`, at least this many of the newest revisions are read first. */
+const windowRevisionsMin = 2000;
+/** The factor by which that window grows until it has enough changes. */
+const windowGrowth = 8;
+
+/** A revision that counts as compacted even in a new store, whose compacted revision is -1. */
+const alwaysCompacted = -2;
 
 interface Span extends HistoryOptions {
   readonly from: number;
@@ -61,27 +77,35 @@ export async function eachChange(
   span: Pick<Span, 'from' | 'to' | 'timeoutMs' | 'signal'>,
   visit: (change: KeyChange) => void,
 ): Promise<number | undefined> {
-  const watcher = client.watchRange(range, { startRevision: span.from, signal: span.signal });
-  let late = false;
+  // A stream of its own: other watches neither delay its progress notifications nor receive them.
+  const watches = new WatchClient(client.connection);
+  const watcher = watches.watch({ ...range, startRevision: span.from });
+  if (span.signal !== undefined) watcher.cancelOn(span.signal);
+  let state = 'reading' as 'reading' | 'complete' | 'late';
+  const end = (how: typeof state): void => {
+    if (state === 'reading') state = how;
+    watcher.cancel();
+  };
   let timer: NodeJS.Timeout | undefined;
   const wait = (): void => {
     clearTimeout(timer);
-    timer = setTimeout(() => {
-      late = true;
-      watcher.cancel();
-    }, span.timeoutMs);
+    timer = setTimeout(() => end('late'), span.timeoutMs);
   };
-  // When the key has no recent change, no event marks the end: a progress answer says that
+  let probe: Promise<unknown> | undefined;
+  // When the key has no recent change, no event marks the end: a progress notification says that
   // everything was delivered.
-  const ask = setInterval(() => client.requestWatchProgress(), askAgainMs);
+  const ask = setInterval(() => watches.requestProgress(), askAgainMs);
   wait();
   try {
     for await (const batch of watcher) {
-      wait();
+      if (batch.events.length > 0) wait();
       for (const { kv, type } of batch.events) if (kv !== undefined && kv.modRevision <= span.to) visit({ kv, deleted: type === 1 });
       // A batch's header has the store's newest revision even while a watch that catches up has
       // more to deliver, so use the revision of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
+      // The member has answered, but its notifications prove nothing.
+      if (batch.events.length === 0 && batch.revision < revisionOf(batch.raw))
+        probe ??= hasCaughtUp(watches, watcher, span.to).then((has) => has && end('complete'));
     }
   } catch (error) {
     if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
@@ -89,9 +113,57 @@ export async function eachChange(
   } finally {
     clearTimeout(timer);
     clearInterval(ask);
-    watcher.cancel();
+    watches.close();
   }
-  throw new RpcError(late ? errors.contextDeadlineExceeded : errors.contextCanceled);
+  if (state === 'complete') return undefined;
+  throw new RpcError(state === 'late' ? errors.contextDeadlineExceeded : errors.contextCanceled);
+}
+
+/**
+ * Waits until a watch has received everything up to revision `to` from an etcd before 3.4.25 or 3.5.8.
+ *
+ * etcd serves all watches that are behind in rounds. Each round first cancels those that start at a
+ * compacted revision, then sends events, through the same queue. So a watch that receives nothing
+ * between two such cancellations has caught up.
+ *
+ * @returns false when the watch has ended, or the member does not behave like that
+ */
+async function hasCaughtUp(watches: WatchClient, watcher: Watcher, to: number): Promise<boolean> {
+  const { key, rangeEnd } = watcher.request;
+  let before: Position | undefined;
+  for (;;) {
+    const probe = watches.watch({ key, rangeEnd, startRevision: alwaysCompacted });
+    let memberRevision = 0;
+    probe.onCreated = (response) => (memberRevision = revisionOf(response));
+    const position = await new Promise<Position | undefined>((resolve) => {
+      if (probe.ended) resolve(undefined);
+      probe.onEnd = () => resolve({ next: watcher.nextRevision, origin: watcher.origin });
+    });
+    if (position === undefined || (probe.canceledBy?.compactRevision ?? 0) === 0) return false;
+    // After a reconnect, the watch has another origin.
+    if (position.next === before?.next && position.origin === before.origin) return true;
+    before = memberRevision >= to ? position : undefined;
+  }
+}
+
+interface Position {
+  readonly next: number;
+  readonly origin: Watcher['origin'];
+}
+
+/**
+ * Whether reading the whole history up to `revision` would block the writes of an etcd for long.
+ * @param key  any key that the user may read
+ */
+export async function isHistoryCostly(client: Client, key: Uint8Array, revision: number, timeoutMs: number): Promise<boolean> {
+  if (revision <= etcdRevisionsMax || (await isTsetcdMember(client, key, { timeoutMs }))) return false;
+  try {
+    await client.call(KV.range, { key, revision: revision - etcdRevisionsMax, countOnly: true }, { timeoutMs });
+    return true;
+  } catch (error) {
+    if (error instanceof EtcdError && error.reason === 'compacted') return false;
+    throw error;
+  }
 }
 
 /**
@@ -130,6 +202,13 @@ export async function keyHistory(client: Client, key: Uint8Array, options: Histo
   // even if a proxy does not answer progress requests.
   const last = Math.min(to, now.kvs[0]?.modRevision ?? to);
   let from = Math.max(1, options.fromRevision ?? 0);
+  // The newest changes may be enough, and are much cheaper to read from an etcd (`etcdRevisionsMax`).
+  const { limit = Infinity } = options;
+  for (let window = Math.max(windowRevisionsMin, 2 * limit); last - window > from; window *= windowGrowth) {
+    const found = await changesOf(client, key, { ...options, from: last - window, to: last });
+    if (typeof found === 'number') break;
+    if (found.more) return { ...found, compacted: 0 };
+  }
   let compacted = 0;
   // Another compaction may happen meanwhile: try again.
   for (;;) {

@@ -32,3 +32,18 @@ export async function writtenAt(
   }
   return found;
 }
+
+/** Whether the member is a tsetcd, which has the History service. @param key  any key that the user may read */
+export async function isTsetcdMember(
+  client: Pick<CallLayer, 'call'>,
+  key: Uint8Array,
+  options: { readonly timeoutMs: number },
+): Promise<boolean> {
+  try {
+    await client.call(History.written, { key, revisions: [] }, options);
+    return true;
+  } catch (error) {
+    if (error instanceof RpcError && error.code === Code.Unimplemented) return false;
+    throw error;
+  }
+}

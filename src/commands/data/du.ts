@@ -1,13 +1,14 @@
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { EtcdError } from '../../client/errors.ts';
-import { eachChange } from '../../client/key-history.ts';
+import { eachChange, etcdRevisionsMax, isHistoryCostly } from '../../client/key-history.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/keys.ts';
 import { rangeParts } from '../kv/range-parts.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
+import { stderr } from '../process/output.ts';
 import { printable, toBytes } from '../text/quote.ts';
 
 interface Folder {
@@ -73,6 +74,16 @@ async function countVersions(
   }
 }
 
+/** Decides whether older versions are counted, and warns if they are skipped without a flag. */
+async function readsHistory(inv: Invocation, { key }: KeyRange, revision: number): Promise<boolean> {
+  if (inv.flags.bool('now') || inv.flags.bool('history')) return inv.flags.bool('history');
+  if (!(await isHistoryCostly(await inv.client(), key, revision, inv.commandTimeoutMs))) return true;
+  stderr(
+    `older versions are not counted: this etcd has more than ${etcdRevisionsMax} revisions, and reading them blocks its writes; --history reads them anyway\n`,
+  );
+  return false;
+}
+
 export const du: CommandSpec = {
   name: 'du',
   args: '[prefix]',
@@ -81,7 +92,7 @@ export const du: CommandSpec = {
   summary: 'Show where the bytes are',
   about: [
     'Shows the bytes of each folder below a prefix, names and values: as the store has them now, with all versions that were not compacted yet, and the number of keys. The largest come first.',
-    'The whole history is read for it; --now leaves that out.',
+    `The whole history is read for it; --now leaves that out. Reading a long history blocks the writes of an etcd, so there more than ${etcdRevisionsMax} revisions are read only with --history.`,
   ],
   examples: [
     { command: 'du', about: 'the whole store by its first folders' },
@@ -89,6 +100,7 @@ export const du: CommandSpec = {
   ],
   flags: [
     { name: 'depth', type: 'int', default: '1', usage: 'levels below the prefix' },
+    { name: 'history', type: 'bool', usage: 'read older versions even from an etcd with a long history' },
     { name: 'now', type: 'bool', usage: 'without older versions' },
   ],
   complete: ['keys'],
@@ -96,6 +108,7 @@ export const du: CommandSpec = {
     if (inv.args.length > 1) throw badArgs('du command accepts at most one prefix');
     const depth = inv.flags.int('depth');
     if (depth < 1) throw badArgs('--depth is at least 1');
+    if (inv.flags.bool('now') && inv.flags.bool('history')) throw badArgs('--now and --history cannot be used together');
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const prefix = toBytes(inv.args[0] ?? '');
@@ -109,10 +122,10 @@ export const du: CommandSpec = {
       return folder === undefined ? [total] : [folder, total];
     };
     const range = prefixRange(prefix);
-    const history = !inv.flags.bool('now');
     const client = await inv.client();
     const { header } = await inv.call(KV.range, { ...range, countOnly: true });
     const revision = header?.revision ?? 0;
+    const history = await readsHistory(inv, range, revision);
     if (history) await countVersions(inv, range, revision, countersOf);
     for await (const { kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, revision }))
       for (const { key, value } of kvs)

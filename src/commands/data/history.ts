@@ -1,4 +1,5 @@
-import { type KeyChange, keyHistory } from '../../client/key-history.ts';
+import { KV } from '../../api/gen/methods.ts';
+import { etcdRevisionsMax, isHistoryCostly, type KeyChange, keyHistory } from '../../client/key-history.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { Collected, stderr } from '../process/output.ts';
 import { withBackupFlags } from '../backup/past-flags.ts';
@@ -28,14 +29,23 @@ interface Found {
   readonly known: Known;
 }
 
+/** The limit that protects an etcd with a long history, unless a flag says what to read. */
+async function defaultLimit(inv: Invocation, key: Uint8Array): Promise<number | undefined> {
+  if (inv.flags.given('limit') || inv.flags.given('from-rev')) return undefined;
+  const { header } = await inv.call(KV.range, { key, countOnly: true });
+  return (await isHistoryCostly(await inv.client(), key, header?.revision ?? 0, inv.commandTimeoutMs)) ? etcdRevisionsMax : undefined;
+}
+
 async function inCluster(inv: Invocation, key: Uint8Array, limit: number): Promise<Found> {
   const found = await keyHistory(await inv.client(), key, {
     fromRevision: inv.flags.int('from-rev'),
     toRevision: inv.flags.int('to-rev'),
-    limit: limit > 0 ? limit : undefined,
+    limit: limit > 0 ? limit : await defaultLimit(inv, key),
     timeoutMs: inv.commandTimeoutMs,
   });
   const steps = limit > 0 ? found.changes.slice(-limit) : found.changes;
+  if (limit <= 0 && found.more)
+    stderr(`only the newest ${steps.length} changes are shown: reading more blocks the writes of an etcd; --limit=0 reads all\n`);
   if (found.compacted > 0 && process.stderr.isTTY === true)
     stderr(`(changes up to revision ${found.compacted} are compacted; \`--from\` reads them in a continuous backup)\n`);
   const revisions = steps.map(({ kv }) => kv.modRevision);
@@ -62,6 +72,7 @@ export const history: CommandSpec = {
   about: [
     'Shows each change of a key that the store still has, the oldest first: revision, put or delete, version and value. What was compacted is gone; the pair as compaction left it is shown.',
     'On a terminal, or with --times, it also shows when (UTC) and as which user each was written. Members of tsetcd know that, an etcd does not. A deletion has no user if the lease of the key expired, or root revoked it.',
+    `From an etcd, at most the newest ${etcdRevisionsMax} changes are read unless --limit or --from-rev is given.`,
     'With --from it reads backups instead of the cluster, and so goes behind compactions. Times are then those of `backup run --continuous`, for an etcd too.',
     'With `-w jsonl` each change is one line of JSON, with `-w grid` there is a table.',
   ],
