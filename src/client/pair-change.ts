@@ -25,3 +25,6 @@ export interface Conflict {
 
 /** The condition that a key is unchanged; 0 for one that did not exist. */
 export const unchangedSince = (key: Uint8Array, modRevision: number): Init<Compare> => compare.modRevision(key, '=', modRevision);
+
+/** A condition that always fails, since no revision is negative: its change is counted as lost. */
+export const neverTrue = (key: Uint8Array): ReturnType<typeof unchangedSince> => unchangedSince(key, -1);

@@ -1,5 +1,8 @@
 import { Lease } from '../../api/gen/methods.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { keyHistory } from '../../client/key-history.ts';
+import { isLockKey } from '../../client/lock-key.ts';
 import { type PairChange, unchangedSince } from '../../client/pair-change.ts';
 import { reasonIn } from '../../client/portions.ts';
 import { guardFlags } from '../cli/confirm.ts';
@@ -13,8 +16,6 @@ import { toBytes } from '../text/quote.ts';
 import { differences, type Side } from './diff.ts';
 import { writeSeen } from './guarded-writes.ts';
 import { carryOut } from './pair-changes.ts';
-
-const signs = { added: '+', removed: '-', changed: '~' } as const;
 
 /**
  * What keeps a key from its old lease: it has ended, or it has keys that the user may not read.
@@ -47,31 +48,58 @@ class Leases {
   }
 }
 
-async function* changesBack(inv: Invocation, now: Side, then: Side): AsyncGenerator<PairChange, void> {
+/** What a rollback reports about keys, after their number. */
+const notes = {
+  ended: 'left out, whose lease has ended since',
+  foreign: 'left out, whose lease also has keys that you may not read',
+  lock: 'of locks or elections left as they are',
+  keepsLease: 'kept on the current lease, since the earlier lease cannot be used',
+  leased: 'to delete with a live lease: a running program may depend on them',
+} as const;
+
+interface Step {
+  /** Undefined leaves the key alone. */
+  readonly write?: 'put' | 'put-value' | 'delete' | undefined;
+  readonly note?: keyof typeof notes | undefined;
+}
+
+/**
+ * Decides what becomes of one key that differs in its value or its lease.
+ * @param hindrance  what prevents using the lease of `then`
+ */
+function stepBack(now: KeyValue | undefined, then: KeyValue | undefined, hindrance: Hindrance): Step {
+  if (now !== undefined && isLockKey(now)) return { note: 'lock' };
+  if (then === undefined) return { write: 'delete', note: now?.lease === 0n ? undefined : 'leased' };
+  // Without its lease, the key of a program that has exited would stay forever.
+  if (now === undefined && hindrance !== undefined) return { note: hindrance };
+  if (isLockKey(then)) return { note: 'lock' };
+  if (now === undefined) return { write: 'put' };
+  if (now.lease === then.lease) return { write: 'put-value' };
+  if (hindrance === undefined) return { write: 'put' };
+  return { write: equalBytes(now.value, then.value) ? undefined : 'put-value', note: now.lease === 0n ? undefined : 'keepsLease' };
+}
+
+async function* changesBack(inv: Invocation, present: Side, past: Side): AsyncGenerator<PairChange, void> {
   const leases = new Leases(inv);
-  const leftOut = { ended: 0, foreign: 0 };
-  for await (const d of differences(inv, now, then)) {
-    if (d === undefined || d.change === 'same') continue;
-    const key = (d.old ?? d.new)?.key ?? d.key;
-    // An existing key keeps its present lease, and a restored one gets its old one. If that has
-    // ended, its owner is gone: without a lease, its locks and services would stay for ever.
-    const lease = d.old === undefined ? d.new?.lease : undefined;
-    const hindrance = await leases.hindrance(lease ?? 0n);
-    if (hindrance !== undefined) {
-      leftOut[hindrance]++;
-      continue;
-    }
-    const put = { requestPut: { key, value: d.new?.value, lease, ignoreLease: d.old !== undefined } };
+  const counts = new Map<keyof typeof notes, number>();
+  for await (const d of differences(inv, present, past, { same: true })) {
+    if (d === undefined || (d.change === 'same' && d.old?.lease === d.new?.lease)) continue;
+    const { old: now, new: then } = d;
+    const key = (now ?? then)?.key ?? d.key;
+    const hindrance = then === undefined || then.lease === now?.lease ? undefined : await leases.hindrance(then.lease);
+    const { write, note } = stepBack(now, then, hindrance);
+    if (note !== undefined) counts.set(note, (counts.get(note) ?? 0) + 1);
+    if (write === undefined) continue;
+    const put = { key, value: then?.value, ...(write === 'put' ? { lease: then?.lease } : { ignoreLease: true }) };
     yield {
-      sign: signs[d.change],
+      sign: write === 'delete' ? '-' : now === undefined ? '+' : '~',
       key,
-      compare: [unchangedSince(key, d.old?.modRevision ?? 0)],
-      operations: [d.new === undefined ? { requestDeleteRange: { key } } : put],
-      bytes: key.length + (d.new?.value.length ?? 0),
+      compare: [unchangedSince(key, now?.modRevision ?? 0)],
+      operations: [write === 'delete' ? { requestDeleteRange: { key } } : { requestPut: put }],
+      bytes: key.length + (then?.value.length ?? 0),
     };
   }
-  if (leftOut.ended > 0) stderr(`${counted(leftOut.ended, 'key')} left out, whose lease has ended since\n`);
-  if (leftOut.foreign > 0) stderr(`${counted(leftOut.foreign, 'key')} left out, whose lease also has keys that you may not read\n`);
+  for (const [note, count] of counts) stderr(`${counted(count, 'key')} ${notes[note]}\n`);
 }
 
 export const rollback: CommandSpec = {
@@ -81,7 +109,7 @@ export const rollback: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Bring keys back to what they were',
   about: [
-    'Writes the keys with a prefix as they were at an earlier revision or time, and deletes those that were not there yet, as new revisions: nothing of the history is lost. It reaches back to the last compaction. Keys whose lease has ended since are left out. Times are known to members of tsetcd, not to an etcd.',
+    'Writes the keys with a prefix as they were at an earlier revision or time, and deletes those that were not there yet, as new revisions: nothing of the history is lost. It reaches back to the last compaction. Each key gets the lease that it had, or none; a deleted key whose lease has expired is left out. Keys of locks and elections are never changed. Times are known to members of tsetcd, not to an etcd.',
     'On a terminal it first says what it would change, and asks; --yes leaves that out. What was interrupted is finished by running it again.',
   ],
   examples: [
@@ -124,6 +152,11 @@ export const undelete: CommandSpec = {
     if (newest !== undefined && !newest.deleted) throw new CommandError(ExitCode.Error, 'the key is there');
     const before = last.changes.findLast((c) => !c.deleted);
     if (before === undefined) throw new CommandError(ExitCode.Error, 'the history has no value of this key any more');
+    if (isLockKey(before.kv))
+      throw new CommandError(
+        ExitCode.Error,
+        'this is the key of a lock or an election, and restoring it would block it; its owner has to acquire it again',
+      );
     const { value, lease } = before.kv;
     const hindrance = await new Leases(inv).hindrance(lease);
     await writeSeen(inv, { key, value, lease: hindrance === undefined ? lease : 0n }, 0);

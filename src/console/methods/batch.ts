@@ -9,8 +9,9 @@ import { compareBytes, emptyBytes, hasPrefix, keyAfter, latin1, prefixEnd } from
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { GuardedWrites } from '../../client/guarded-writes.ts';
+import { isLockKey } from '../../client/lock-key.ts';
 import { PairBatches } from '../../client/pair-batches.ts';
-import { type Conflict, type PairChange, unchangedSince } from '../../client/pair-change.ts';
+import { type Conflict, neverTrue, type PairChange, unchangedSince } from '../../client/pair-change.ts';
 import type { Pairs } from '../../client/pair-differences.ts';
 import type { Caller } from '../../client/portions.ts';
 import { transferChanges } from '../../client/transfer.ts';
@@ -409,7 +410,7 @@ async function* restorations(
       yield {
         sign: '+',
         key,
-        compare: [unchangedSince(key, 0)],
+        compare: [isLockKey({ key, lease }) ? neverTrue(key) : unchangedSince(key, 0)],
         operations: [{ requestPut: { key, value, lease } }],
         bytes: key.length + value.length,
       };

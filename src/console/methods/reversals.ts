@@ -4,10 +4,10 @@
  */
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { compare } from '../../client/client.ts';
 import { isDone, keyOf } from '../../client/guarded-writes.ts';
+import { isLockKey } from '../../client/lock-key.ts';
 import { PairBatches } from '../../client/pair-batches.ts';
-import { type Conflict, type PairChange, unchangedSince } from '../../client/pair-change.ts';
+import { type Conflict, neverTrue, type PairChange, unchangedSince } from '../../client/pair-change.ts';
 import { type Caller, Portions } from '../../client/portions.ts';
 
 /** @param revision  the revision at which the changes were planned */
@@ -46,11 +46,12 @@ async function* reversed(caller: Caller, changes: readonly PairChange[], revisio
     }));
     if (touched.every(({ was, is }) => was?.modRevision === is?.modRevision)) continue;
     const isOurs = touched.every(({ operation, was, is }) => isDone(operation, is) && isNext(was, is));
+    const isLock = touched.some(({ was, is }) => was !== undefined && is === undefined && isLockKey(was));
     yield {
       sign: '~',
       key: name,
-      // No revision is negative: what somebody else has changed is not written, and is counted as lost.
-      compare: isOurs ? touched.map(({ key, is }) => unchangedSince(key, is?.modRevision ?? 0)) : [compare.modRevision(name, '<', 0)],
+      // Keys that somebody else has changed, and those of locks, are not written, and are counted as lost.
+      compare: isOurs && !isLock ? touched.map(({ key, is }) => unchangedSince(key, is?.modRevision ?? 0)) : [neverTrue(name)],
       operations: touched.map(({ key, was }) =>
         was === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value: was.value, lease: was.lease } },
       ),

@@ -343,7 +343,7 @@ export const english = {
     undoing: (n: number) => `${plural(n, 'key')} restored so far…`,
     back: (n: number) => `${plural(n, 'key')} brought back.`,
     compacted: 'The history was compacted meanwhile: the deleted values are gone.',
-    notBack: (n: number) => `${plural(n, 'key')} could not be: written again meanwhile, or without their lease.`,
+    notBack: (n: number) => `${plural(n, 'key')} could not be: written again meanwhile, without their lease, or part of a lock.`,
   },
 
   transfer: {

@@ -550,13 +550,33 @@ describe('rollback and undelete', () => {
     expect(await desk.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
   });
 
-  it('a key keeps the lease that it has now', async () => {
+  it('a key gets the lease that it had, or none, also when its value is the same', async () => {
     const { client } = desk.member;
-    const { ID } = await client.grantLease(600);
-    const then = await desk.put({ k: '1' });
-    await client.put('k', '2', { lease: ID });
+    const [own, expired, faulty] = [await client.grantLease(600), await client.grantLease(600), await client.grantLease(600)];
+    await client.put('expired', '1', { lease: expired.ID });
+    await client.put('leased', '1', { lease: own.ID });
+    const then = await desk.put({ other: '1', same: '2' });
+    for (const key of ['expired', 'leased', 'other', 'same']) await client.put(key, '2', { lease: faulty.ID });
+    await client.revokeLease(expired.ID);
     await desk.ok(['rollback', '', `--to=${then}`]);
-    expect((await client.get('k')).kvs[0]).toMatchObject({ lease: ID });
+    expect((await client.list('')).map(({ key, value, lease }) => [String(key), String(value), lease])).toEqual([
+      ['expired', '1', faulty.ID],
+      ['leased', '1', own.ID],
+      ['other', '1', 0n],
+      ['same', '2', 0n],
+    ]);
+  });
+
+  it('keys of locks are neither restored nor deleted', async () => {
+    const { client } = desk.member;
+    const [before, since] = [(await client.grantLease(600)).ID, (await client.grantLease(600)).ID];
+    const keyOf = (lease: bigint): string => `locks/job/${lease.toString(16)}`;
+    const { header } = await client.put(keyOf(before), '', { lease: before });
+    await client.delete(keyOf(before));
+    await client.put(keyOf(since), '', { lease: since });
+    await desk.ok(['rollback', 'locks/', `--to=${header.revision}`]);
+    expect(await desk.fails(['undelete', keyOf(before)])).toMatchObject({ code: 1 });
+    expect(await desk.pairs('locks/')).toEqual({ [keyOf(since)]: '' });
   });
 
   it('a deleted key comes back with its last value', async () => {
