@@ -1,4 +1,5 @@
 /** Waits for signals, for commands that must release something before they end. */
+import { isatty } from 'node:tty';
 import { sameSignalMs } from '../../host/process.ts';
 
 /**
@@ -27,6 +28,11 @@ export function stopSignal(busy: () => boolean = () => false): AbortSignal {
  */
 export function forgetSignals(): void {
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.removeAllListeners(name);
+}
+
+/** For commands that run as services: like a server, they ignore SIGHUP unless they have a terminal. */
+export function outliveTerminal(): void {
+  if (![0, 1, 2].some((fd) => isatty(fd))) process.on('SIGHUP', () => undefined);
 }
 
 export function aborted(signal: AbortSignal): Promise<void> {

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { httpGet, oneMember, program, scratch } from '../../support/member.ts';
+import { httpGet, oneMember, program, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -42,21 +42,37 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
   });
 });
 
-it('a command that waits goes on as well', async () => {
-  const member = await oneMember();
-  const watch = spawn(process.execPath, [program, '--endpoints', member.endpoint, 'watch', 'a'], { stdio: ['ignore', 'pipe', 'ignore'] });
-  let said = '';
-  watch.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
-  try {
-    const put = (): string =>
-      execFileSync(process.execPath, [program, '--endpoints', member.endpoint, 'put', 'a', 'b'], { encoding: 'utf8' });
-    await until('the watch', () => put() === 'OK\n' && said !== '');
-    watch.kill('SIGHUP');
-    const before = said.length;
-    await until('another event', () => put() === 'OK\n' && said.length > before);
-    expect(watch.exitCode ?? watch.signalCode).toBeNull();
-  } finally {
-    watch.kill('SIGKILL');
+describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
+  it.each([
+    ['lock', 'a'],
+    ['elect', 'a', 'me'],
+  ])('ends %s, which must not outlive its script', async (...words) => {
+    const member = await oneMember();
+    const ran = await run('sh', ['-c', 'exec env -u _ "$@" --endpoints ' + member.endpoint, 'sh', process.execPath, program, ...words], {
+      onLine: (_, child) => child.kill('SIGHUP'),
+    });
+    expect([ran.code, ran.stdout]).toEqual([null, expect.stringMatching(/^a\//)]);
     await member.remove();
-  }
+  });
+
+  it.each([
+    ['nohup', '"$(command -v nohup)" "$@" & echo $!; wait'],
+    ['a script that ignores it', 'trap "" HUP; "$@" & echo $!; wait'],
+  ])('is ignored by a command that was started by %s', async (_, script) => {
+    const member = await oneMember();
+    const words = [process.execPath, program, '--endpoints', member.endpoint];
+    const shell = spawn('bash', ['-c', script, 'bash', ...words, 'watch', 'a'], { stdio: ['ignore', 'pipe', 'ignore'], detached: true });
+    let said = '';
+    shell.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
+    try {
+      const put = (): string => execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'b'], { encoding: 'utf8' });
+      await until('the watch', () => put() === 'OK\n' && said.includes('PUT'));
+      process.kill(Number.parseInt(said), 'SIGHUP');
+      execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'after']);
+      await until('the next event', () => said.includes('after'));
+    } finally {
+      if (shell.pid !== undefined) process.kill(-shell.pid, 'SIGKILL');
+      await member.remove();
+    }
+  });
 });
