@@ -13,6 +13,7 @@ import { HeldKey } from './held-key.ts';
 import { callOptions, checkOptions, waitOptions } from './known-options.ts';
 import { undoneWhenLate } from './late-writes.ts';
 import { leavable } from './leavable.ts';
+import { despiteOutages, isUnreachable } from './outage.ts';
 import { endTurn, holdTurn, leaveTurn, takeTurn } from './same-session.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { either } from './signals.ts';
@@ -207,7 +208,8 @@ export function observeResponses(client: Client, prefix: Uint8Array, options: Wa
 async function* responses(client: Client, prefix: Uint8Array, options: WaitOptions): AsyncGenerator<Observed, void, void> {
   let told: KeyValue | undefined;
   while (options.signal?.aborted !== true) {
-    const response = await oldest(client, prefix, { signal: options.signal }).catch((error: unknown) => {
+    const read = (): Promise<GetAnswer> => oldest(client, prefix, { signal: options.signal });
+    const response = await (told === undefined ? read() : despiteOutages(read, options.signal)).catch((error: unknown) => {
       if (options.signal?.aborted !== true) throw error;
     });
     if (response === undefined) return;
@@ -234,7 +236,8 @@ async function* responses(client: Client, prefix: Uint8Array, options: WaitOptio
       }
       if (!deposed) return;
     } catch (error) {
-      // The history was compacted while the connection was away: read who leads now.
+      // No member was reachable, or the history was compacted meanwhile: read who leads now.
+      if (isUnreachable(error)) continue;
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
     }
   }

@@ -7,7 +7,9 @@ import type { Client } from './client.ts';
 import type { Session, WaitOptions } from './session.ts';
 import { LeaseExpiredError, WatchCanceledError } from './errors.ts';
 import type { Watcher } from './watch.ts';
+import { isUnreachable } from './outage.ts';
 import { revisionOf } from './revision.ts';
+import { allowMany } from './signals.ts';
 
 export class HeldKey {
   readonly key: Uint8Array;
@@ -22,18 +24,19 @@ export class HeldKey {
     this.#session = session;
     this.key = key;
     this.revision = revision;
+    const { lost } = session;
+    if (lost.aborted) this.#lose();
+    else {
+      allowMany(lost);
+      lost.addEventListener('abort', this.#lose);
+      void this.#watch(session.client);
+    }
   }
 
-  /** Fires when the key is gone, for whatever reason. The watch starts when this is first read. */
+  /** Fires when the key is gone, for whatever reason. */
   get lost(): AbortSignal {
-    const { lost } = this.#session;
-    if (this.#watcher === undefined && !this.#lost.signal.aborted) {
-      if (lost.aborted) this.#lose();
-      else {
-        lost.addEventListener('abort', this.#lose);
-        void this.#watch(this.#session.client);
-      }
-    }
+    // Reading the session's signal checks its deadline, which a paused process may have missed.
+    if (this.#session.lost.aborted && !this.gone) this.#lose();
     return this.#lost.signal;
   }
 
@@ -109,6 +112,8 @@ export class HeldKey {
         // The client was closed; the session reports that too.
         return;
       } catch (error) {
+        // The session decides how long the lock outlasts an outage.
+        if (isUnreachable(error)) continue;
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
           this.#end(new LeaseExpiredError('the key of the lock can no longer be watched', { cause: error }));
           return;

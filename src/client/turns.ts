@@ -13,11 +13,12 @@ import * as rpc from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { Init } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
-import { copyBytes, prefixEnd, utf8, utf8Text } from '../base/bytes.ts';
+import { copyBytes, equalBytes, prefixEnd, utf8, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { compare, op, type Client } from './client.ts';
 import { sleep } from './connection.ts';
 import { WatchCanceledError } from './errors.ts';
+import { despiteOutages } from './outage.ts';
 import { leaseGone, type Session, type WaitOptions } from './session.ts';
 import { revisionOf } from './revision.ts';
 
@@ -30,7 +31,10 @@ const ownerOp = (prefix: Uint8Array): Init<RequestOp> => ({
 
 /**
  * Writes the session's own key under the prefix unless it exists, and reads the owner in the same
- * transaction.
+ * transaction. The resulting revision is unique in the queue.
+ *
+ * Keys that somebody restored or copied in one transaction share their create revision, and each
+ * would count as the oldest. A session that finds its key so goes to the end of the queue.
  */
 export async function enlist(
   session: Pick<Session, 'client' | 'lease'>,
@@ -39,15 +43,28 @@ export async function enlist(
   value: Uint8Array,
   options: WaitOptions,
 ): Promise<{ response: TxnResponse; revision: number; owner: KeyValue | undefined }> {
-  const response = await session.client
-    .txn()
-    .if(compare.createRevision(key, '=', 0))
-    .then(op.put(key, value, { lease: session.lease }), ownerOp(prefix))
-    .else(op.get(key), ownerOp(prefix))
-    .commit({ signal: options.signal })
-    .catch(leaseGone);
-  const revision = response.succeeded ? revisionOf(response) : (response.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0);
-  return { response, revision, owner: response.responses[1]?.responseRange?.kvs[0] };
+  const { client, lease } = session;
+  const { signal } = options;
+  for (;;) {
+    const response = await client
+      .txn()
+      .if(compare.createRevision(key, '=', 0))
+      .then(op.put(key, value, { lease }), ownerOp(prefix))
+      .else(op.get(key), ownerOp(prefix))
+      .commit({ signal })
+      .catch(leaseGone);
+    const owner = response.responses[1]?.responseRange?.kvs[0];
+    if (response.succeeded) return { response, revision: revisionOf(response), owner };
+    const revision = response.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0;
+    const created = { minCreateRevision: revision, maxCreateRevision: revision };
+    const { kvs } = await client.call(
+      rpc.KV.range,
+      { key: prefix, rangeEnd: prefixEnd(prefix), ...created, keysOnly: true, limit: 2 },
+      { signal },
+    );
+    if (kvs.length === 1 && kvs.every((kv) => equalBytes(kv.key, key))) return { response, revision, owner };
+    await deletePlace(client, key, revision, { signal });
+  }
 }
 
 /**
@@ -133,7 +150,7 @@ export async function lastBefore(
   revision: number,
   { signal, places }: QueueOptions,
 ): Promise<{ readonly place: KeyValue | undefined; readonly asOf: number }> {
-  for (let before = revision, limit = 1; ; limit = keysAtOnce) {
+  for (let newest = revision - 1, limit = 1; ;) {
     const older = await client.call(
       rpc.KV.range,
       {
@@ -143,25 +160,27 @@ export async function lastBefore(
         sortTarget: SortTarget.CREATE,
         limit,
         keysOnly: true,
-        maxCreateRevision: before - 1,
+        maxCreateRevision: newest,
       },
       { signal },
     );
     const place = older.kvs.find((kv) => places?.test(utf8Text(kv.key.subarray(prefix.length))) !== false);
     const last = older.kvs.at(-1);
-    if (place !== undefined || last === undefined) return { place, asOf: revisionOf(older) };
-    // Create revisions in a queue are unique, so continue below this one.
-    before = last.createRevision;
+    if (place !== undefined || last === undefined || older.kvs.length < limit) return { place, asOf: revisionOf(older) };
+    // Further keys may share the last create revision, so read it again: with a larger limit if it
+    // filled the page.
+    limit = Math.max(keysAtOnce, last.createRevision === newest ? 2 * limit : 0);
+    newest = last.createRevision;
   }
 }
 
 /** Waits until the queue has no key older than `revision`. @throws the signal's reason */
 export async function waitForOlder(client: Client, prefix: Uint8Array, revision: number, options: QueueOptions): Promise<void> {
   for (;;) {
-    const { place, asOf } = await lastBefore(client, prefix, revision, options);
+    const { place, asOf } = await despiteOutages(() => lastBefore(client, prefix, revision, options), options.signal);
     if (place === undefined) return;
     try {
-      await waitDeleted(client, place.key, asOf, options);
+      await despiteOutages(() => waitDeleted(client, place.key, asOf, options), options.signal);
     } catch (error) {
       // Compacted during a disconnect: read whether the key still exists.
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;

@@ -1,7 +1,9 @@
 /** Runs a function while holding a lock. */
 import { checkClient, type Bytes, type Client } from './client.ts';
+import { LeaseExpiredError } from './errors.ts';
 import { checkOptions, type Known, waitOptions } from './known-options.ts';
 import { Mutex } from './mutex.ts';
+import { isOutage, pauseInOutage } from './outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 
 /** The options of `withLock`. */
@@ -15,7 +17,8 @@ const defaultTtlSeconds = 10;
 
 /**
  * Waits for a lock, runs `work`, and gives up the lock, also when `work` fails. Meanwhile nobody
- * else runs under this lock, neither in this process nor in another.
+ * else runs under this lock, neither in this process nor in another. If its session expires while
+ * it waits, as in a long outage, it queues again with a new one.
  *
  *   const total = await withLock(client, 'jobs/nightly', async (lock) => {
  *     await report({ signal: lock.lost }); // stop when the lock is lost
@@ -36,16 +39,32 @@ export async function withLock<T>(
   checkOptions(options, lockOptions, 'withLock');
   if (typeof work !== 'function') throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
   const { signal, ttlSeconds = defaultTtlSeconds } = options;
-  const session = await Session.create(client, { ttlSeconds, signal });
-  try {
-    const lock = new Mutex(session, name);
-    await lock.lock({ signal });
-    const { lost } = lock;
-    const result = await work(lock);
-    lost.throwIfAborted();
-    return result;
-  } finally {
-    // Ending the lease deletes the lock's key. When no member answers, both expire by themselves.
-    await session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
+  // Ending the lease deletes the lock's key. When no member answers, both expire by themselves.
+  const close = (session: Session): Promise<void> => session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
+  // Only the first call fails for an unreachable cluster, so that a wrong endpoint is reported.
+  let session: Session | undefined = await Session.create(client, { ttlSeconds, signal });
+  for (;;) {
+    let lock: Mutex;
+    try {
+      session ??= await Session.create(client, { ttlSeconds, signal });
+      lock = new Mutex(session, name);
+      await lock.lock({ signal });
+    } catch (error) {
+      if (session !== undefined) await close(session);
+      session = undefined;
+      signal?.throwIfAborted();
+      if (client.connection.closed || !(error instanceof LeaseExpiredError || isOutage(error))) throw error;
+      await pauseInOutage(signal);
+      continue;
+    }
+    try {
+      // Taken before the work, which may unlock.
+      const { lost } = lock;
+      const result = await work(lock);
+      lost.throwIfAborted();
+      return result;
+    } finally {
+      await close(session);
+    }
   }
 }

@@ -3,13 +3,13 @@
  * them.
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { Code, RpcError } from '../../api/status.ts';
 import { utf8 } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { bytes, compare, op, type Bytes, type Client, type Span } from '../client.ts';
 import { leaseGone, type WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
+import { despiteOutages, isOutage } from '../outage.ts';
 import { revisionOf } from '../revision.ts';
 
 /** Longest pause before a retry after another process was faster, ms. */
@@ -80,17 +80,13 @@ export function untilAnswered<T>(write: (again: boolean) => Promise<T>, signal: 
       try {
         return await write(again);
       } catch (error) {
-        if (!mayBeAway(error) || (error.unsent && !again)) throw error;
+        if (!isOutage(error) || (error.unsent && !again)) throw error;
         again = true;
       }
       await pauseBetweenTries(attempt, { signal });
     }
   });
 }
-
-/** Whether the error means that no member answered within the timeout. */
-export const mayBeAway = (error: unknown): error is RpcError =>
-  error instanceof RpcError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
 
 export function pauseBetweenTries(attempt: number, options: WaitOptions = {}): Promise<void> {
   return sleep(Math.random() * Math.min(pauseMsMax, 2 ** attempt), options.signal);
@@ -104,10 +100,14 @@ export interface Change extends Span {
 /**
  * Resolves after the first matching change after `revision`; the caller then reads the keys again.
  * Also resolves when `revision` was compacted during a disconnect, since changes may have been
- * missed.
+ * missed. Keeps waiting during an outage.
  * @throws the signal's reason
  */
-export async function changed(client: Client, changes: readonly Change[], revision: number, options: WaitOptions = {}): Promise<void> {
+export function changed(client: Client, changes: readonly Change[], revision: number, options: WaitOptions = {}): Promise<void> {
+  return despiteOutages(() => firstChange(client, changes, revision, options), options.signal);
+}
+
+async function firstChange(client: Client, changes: readonly Change[], revision: number, options: WaitOptions): Promise<void> {
   options.signal?.throwIfAborted();
   const watchers = changes.map(({ key, type, ...span }) =>
     client.watch(key, { ...span, startRevision: revision + 1, noPut: type === 'delete', noDelete: type === 'put', signal: options.signal }),

@@ -11,7 +11,8 @@ import { Session, type WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
 import { either } from '../signals.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { mayBeAway, untilAnswered } from './keys.ts';
+import { isOutage } from '../outage.ts';
+import { untilAnswered } from './keys.ts';
 
 /** How long the others wait for a process that died, seconds. */
 const ttlSecondsDefault = 10;
@@ -89,7 +90,7 @@ export async function runPeriodically(
     } catch (error) {
       if (stopped()) return;
       if (error instanceof TaskError) throw error.cause;
-      if (!mayBeAway(error) && !(error instanceof LeaseExpiredError)) throw error;
+      if (!isOutage(error) && !(error instanceof LeaseExpiredError)) throw error;
       await sleep(awayMs, options.signal).catch(() => undefined);
     }
   }

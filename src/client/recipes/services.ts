@@ -6,12 +6,14 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
+import type { GetAnswer } from '../answers.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptions, checkOptions, type Known, waitOptions } from '../known-options.ts';
 import { Session, type WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
 import { leavable } from '../leavable.ts';
-import { either } from '../signals.ts';
+import { despiteOutages } from '../outage.ts';
+import { keepKey } from './keep-key.ts';
 import { changed, keyUnder } from './keys.ts';
 import { revisionOf } from '../revision.ts';
 
@@ -46,7 +48,7 @@ export interface Registration {
 
 /**
  * Registers an endpoint until `close` is called or the process dies. Registers again by itself when
- * the lease expired, for example after a long time without members.
+ * somebody deleted its key, or when the lease expired, for example after a long outage.
  */
 export async function registerService(
   client: Client,
@@ -60,10 +62,11 @@ export async function registerService(
     if (typeof text !== 'string' || text === '') throw new TypeError(`the ${what} must be a text that is not empty`);
   const key = keyUnder(service, `/${address}`);
   const value = JSON.stringify({ Op: 0, Addr: address, Metadata: options.metadata ?? null });
+  let revision = 0;
   const enter = async (signal: AbortSignal | undefined): Promise<Session> => {
     const session = await Session.create(client, { ttlSeconds: options.ttlSeconds ?? ttlSecondsDefault, signal });
     try {
-      await client.put(key, value, { lease: session.lease, signal });
+      revision = revisionOf(await client.put(key, value, { lease: session.lease, signal }));
       return session;
     } catch (error) {
       await session.close({ timeoutMs: againMs }).catch(() => undefined);
@@ -74,9 +77,7 @@ export async function registerService(
   let session = await enter(options.signal);
   const stay = async (): Promise<void> => {
     while (!over.signal.aborted && !client.connection.closed) {
-      const { signal, release } = either(session.lost, over.signal);
-      if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
-      release();
+      await keepKey(session, { key, value, revision }, over.signal);
       while (session.lost.aborted && !over.signal.aborted && !client.connection.closed) {
         try {
           session = await enter(over.signal);
@@ -117,9 +118,10 @@ export function watchService(client: Client, service: string, options: WaitOptio
 async function* follow(client: Client, service: string, options: WaitOptions): AsyncGenerator<ServiceEndpoint[], void, void> {
   const key = keyUnder(service, '/');
   const stopped = (): boolean => options.signal?.aborted === true;
-  while (!stopped()) {
+  const read = (): Promise<GetAnswer> => client.get(key, { prefix: true, signal: options.signal });
+  for (let isFirst = true; !stopped(); isFirst = false) {
     try {
-      const { kvs, header } = await client.get(key, { prefix: true, signal: options.signal });
+      const { kvs, header } = await (isFirst ? read() : despiteOutages(read, options.signal));
       yield kvs.flatMap(endpointOf);
       const changes = [
         { key, prefix: true, type: 'put' },

@@ -13,6 +13,7 @@ import {
   RangeRequest_SortTarget as SortTarget,
   type RangeResponse,
 } from '../../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
 import { prefixEnd, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
@@ -23,6 +24,7 @@ import { WatchCanceledError } from '../errors.ts';
 import { leavable } from '../leavable.ts';
 import { createKey, keyUnder, uniqueName, untilAnswered } from './keys.ts';
 import { Message } from './message.ts';
+import { despiteOutages, isUnreachable, pauseInOutage } from '../outage.ts';
 import { revisionOf } from '../revision.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
@@ -90,23 +92,26 @@ export class Topic {
     while (!stopped()) {
       try {
         position ??= await this.#position(subscriber, from, signal);
-        for await (const message of this.#behind(position.revision, signal)) {
-          yield message;
-          await position.move(message.revision);
-        }
+        const watcher = this.#client.watch(this.#messages, { prefix: true, startRevision: position.revision + 1, noDelete: true, signal });
+        for await (const { events } of watcher)
+          yield* deliver(
+            events.map(({ kv }) => kv),
+            position,
+            signal,
+          );
         return;
       } catch (error) {
         if (stopped()) return;
+        if (position !== undefined && isUnreachable(error)) {
+          await pauseInOutage(signal);
+          continue;
+        }
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
       }
       if (position === undefined) continue;
       // The position is compacted. Read the stored messages, then watch from there on.
       const kept = await this.#kept(position.revision, signal);
-      for (const kv of kept.kvs) {
-        if (stopped()) return;
-        yield new Message(kv.value, kv.modRevision);
-        await position.move(kv.modRevision);
-      }
+      yield* deliver(kept.kvs, position, signal);
       position.revision = kept.header?.revision ?? position.revision;
     }
   }
@@ -141,19 +146,10 @@ export class Topic {
     return found.kvs.length;
   }
 
-  async *#behind(revision: number, signal: AbortSignal | undefined): AsyncGenerator<Message, void, void> {
-    const watcher = this.#client.watch(this.#messages, { prefix: true, startRevision: revision + 1, noDelete: true, signal });
-    for await (const { events } of watcher)
-      for (const { kv } of events) {
-        if (signal?.aborted === true) return;
-        if (kv !== undefined) yield new Message(kv.value, kv.modRevision);
-      }
-  }
-
   #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
     const sort = { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD };
     const range = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), minModRevision: revision + 1, ...sort };
-    return this.#client.call(rpc.KV.range, range, { signal });
+    return despiteOutages(() => this.#client.call(rpc.KV.range, range, { signal }), signal);
   }
 
   /**
@@ -169,6 +165,18 @@ export class Topic {
       const position = new Position(this.#client, key, revision, kvs[0]?.modRevision ?? 0, signal);
       if (await position.write(revision)) return position;
     }
+  }
+}
+
+/**
+ * Yields messages, and moves the position past each one that was processed. Restored or copied
+ * messages can share a revision: the position passes it only after the last of them.
+ */
+async function* deliver(kvs: readonly KeyValue[], position: Position, signal: AbortSignal): AsyncGenerator<Message, void, void> {
+  for (const [i, kv] of kvs.entries()) {
+    if (signal.aborted) return;
+    yield new Message(kv.value, kv.modRevision);
+    if (kvs[i + 1]?.modRevision !== kv.modRevision) await position.move(kv.modRevision);
   }
 }
 
@@ -208,7 +216,8 @@ class Position {
   }
 
   async move(revision: number): Promise<void> {
-    if (!(await this.write(revision))) throw new SupersededError('another process has subscribed by this name, or it was unsubscribed');
+    if (!(await despiteOutages(() => this.write(revision), this.#signal)))
+      throw new SupersededError('another process has subscribed by this name, or it was unsubscribed');
     this.revision = revision;
   }
 }

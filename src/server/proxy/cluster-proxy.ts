@@ -9,6 +9,7 @@ import { utf8Text } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Client } from '../../client/client.ts';
+import { keepKey } from '../../client/recipes/keep-key.ts';
 import { Session } from '../../client/session.ts';
 import type { Watcher } from '../../client/watch.ts';
 import type { HandlerTable } from '../../wire/call.ts';
@@ -73,12 +74,10 @@ export class ClusterProxy {
         const session = await Session.create(client, { ttlSeconds: resolverTtlSeconds });
         this.#session = session;
         const value = JSON.stringify({ Op: 0, Addr: advertiseClientUrl, Metadata: JSON.stringify({ name: hostname }) });
-        await client.put(`${resolverPrefix}/${advertiseClientUrl}`, value, { lease: session.lease });
+        const key = Buffer.from(`${resolverPrefix}/${advertiseClientUrl}`);
+        const { header } = await client.put(key, value, { lease: session.lease });
         log.info('registered session with lease', { addr: advertiseClientUrl, 'lease-ttl': resolverTtlSeconds });
-        await new Promise<void>((resolve) => {
-          if (session.lost.aborted) resolve();
-          else session.lost.addEventListener('abort', () => resolve(), { once: true });
-        });
+        await keepKey(session, { key, value, revision: header?.revision ?? 0 });
         if (this.#closed) return;
         log.warn('session expired; possible network partition or server restart');
         log.warn('creating a new session to rejoin');

@@ -1,4 +1,4 @@
-// The key of a lock that is held: watched when somebody asks, also over compactions, and told lost for whatever reason it goes.
+// The key of a lock that is held: watched from the start, also over compactions, and told lost for whatever reason it goes.
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
@@ -38,9 +38,12 @@ const watched = async (): Promise<AbortSignal> => {
   return lost;
 };
 
-it('nothing is watched before somebody asks', () => {
-  held.end();
-  expect([script.asked, held.lost.aborted, script.asked]).toEqual([[], true, []]);
+it('a deletion is known when `lost` is first read', async () => {
+  await settled();
+  answer({ header: { revision: 10 }, watchId: 0, created: true });
+  answer({ header: { revision: 12 }, watchId: 0, events: [{ type: 1, kv: { key, modRevision: 12 } }] });
+  await settled();
+  expect(held.lost.aborted).toBe(true);
 });
 
 it('a deletion is told, and ends the watch', async () => {

@@ -1,0 +1,29 @@
+/** Lets a wait that has begun continue while no member can be reached. */
+import { Code, RpcError } from '../api/status.ts';
+import { sleep } from './connection.ts';
+
+/** Pause between attempts during an outage, ms. */
+const retryMs = 500;
+
+/** Whether a call or a new watch gave up because no member answered. */
+export const isOutage = (error: unknown): error is RpcError =>
+  error instanceof RpcError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
+
+/** Pauses before the next attempt. Resolves early when the signal fires. */
+export const pauseInOutage = (signal: AbortSignal | undefined): Promise<void> => sleep(retryMs, signal).catch(() => undefined);
+
+/** Whether a call or a new watch gave up because it could not be sent to any member. */
+export const isUnreachable = (error: unknown): boolean => isOutage(error) && error.unsent;
+
+/** Repeats `attempt` for as long as no member can be reached. @throws its other errors; the signal's reason */
+export async function despiteOutages<T>(attempt: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!isUnreachable(error)) throw error;
+    }
+    await pauseInOutage(signal);
+    signal?.throwIfAborted();
+  }
+}
