@@ -1,6 +1,7 @@
 // Installs the real things that tests run beside tsetcd into .cache/reference: etcd, etcdctl, etcdutl and benchmark 3.7.4, our own Go programs on
 // clientv3, h2spec, age and versitygw, which speaks S3 (where Go is), etcdctl 3.5.1, python-etcd3 and etcd3gw (where Python is), jetcd (where Java and
-// Maven are), the npm package etcd3. Does only what is missing. With the argument "rust" also the program on the crate etcd-client, which
+// Maven are), the npm package etcd3. Also etcd 3.5 and 3.6 (where Go is) and Debian 12's 3.4, for the tests of the
+// client library. Does only what is missing. With the argument "rust" also the program on the crate etcd-client, which
 // takes minutes to build, and with "zookeeper" the server that `npm run bench -- peers` measures.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync, copyFileSync } from 'node:fs';
@@ -39,6 +40,37 @@ function go() {
     run('go', ['build', '-o', join(bin, name), `./${name}`], { cwd: module, env: goEnv });
   }
   return undefined;
+}
+
+/** Builds `etcd-VERSION` for each module below test/etcd-releases, unless that of this very `go.mod` is there. */
+function etcdReleases() {
+  if (!has('go', ['version'])) return undefined;
+  for (const version of readdirSync(join(top, 'test/etcd-releases'))) {
+    const module = join(top, 'test/etcd-releases', version);
+    const stamp = join(bin, `.etcd-${version}.mod`);
+    const wanted = readFileSync(join(module, 'go.mod'), 'utf8');
+    if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) continue;
+    run('go', ['build', '-o', join(bin, `etcd-${version}`), 'go.etcd.io/etcd/server/v3'], { cwd: module, env: goEnv });
+    writeFileSync(stamp, wanted);
+  }
+  return undefined;
+}
+
+/** Debian 12's etcd 3.4.23, which sends progress notifications ahead of events. Only unpacked: installing it would start a service. */
+function debianEtcd() {
+  if (existsSync(join(bin, 'etcd-3.4'))) return undefined;
+  const dir = join(cache, 'etcd-server');
+  rmSync(dir, { recursive: true, force: true });
+  mkdirSync(dir);
+  const download = () => spawnSync('apt-get', ['download', 'etcd-server=3.4.*'], { cwd: dir, stdio: 'ignore' }).status === 0;
+  // A new container has no package lists.
+  const isThere = download() || (process.env.CI !== undefined && has('apt-get', ['update']) && download());
+  if (isThere) {
+    run('dpkg', ['-x', readdirSync(dir)[0], 'files'], { cwd: dir });
+    copyFileSync(join(dir, 'files/usr/bin/etcd'), join(bin, 'etcd-3.4'));
+  }
+  rmSync(dir, { recursive: true });
+  return isThere ? undefined : 'apt has no etcd-server 3.4: tests of the client against that release are skipped';
 }
 
 async function etcdTests() {
@@ -124,7 +156,18 @@ function node() {
 }
 
 const extra = { rust, zookeeper };
-for (const step of [go, etcdTests, h2spec, forBackups, python, java, node, ...process.argv.slice(2).map((name) => extra[name])]) {
+for (const step of [
+  go,
+  etcdReleases,
+  debianEtcd,
+  etcdTests,
+  h2spec,
+  forBackups,
+  python,
+  java,
+  node,
+  ...process.argv.slice(2).map((name) => extra[name]),
+]) {
   const missing = await step();
   if (missing) console.error(missing);
 }

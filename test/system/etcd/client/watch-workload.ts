@@ -1,0 +1,110 @@
+/** Random writes whose history is known without a watch, and watches that are compared with it. */
+import { expect } from 'vitest';
+import { type Client, compare, op, WatchCanceledError, type Watcher } from '../../../../src/client/index.ts';
+import { isOutage } from '../../../../src/client/outage.ts';
+import { until } from '../../../support/member.ts';
+
+const keys = Array.from({ length: 100 }, (_, i) => `k/${String(i).padStart(2, '0')}`);
+
+interface Change {
+  readonly key: string;
+  /** Undefined for a deletion. */
+  readonly value: string | undefined;
+}
+
+interface Step {
+  readonly revision: number;
+  readonly changes: readonly Change[];
+}
+
+const describeChange = (revision: number, { key, value }: Change): string => `${revision} ${key} ${value ?? 'deleted'}`;
+
+/** The only writer of `k/`. Each step is one transaction that takes effect once, however often it is sent. */
+export class Writer {
+  readonly steps: Step[] = [];
+  readonly #client: Client;
+  readonly #random: () => number;
+  readonly #existing = new Set<string>();
+
+  constructor(client: Client, random: () => number) {
+    this.#client = client;
+    this.#random = random;
+  }
+
+  /** @param share  of the keys that are written; 1 puts them all */
+  async write(share: number): Promise<void> {
+    const number = this.steps.length;
+    const deletes = share < 1 && this.#random() < 0.5;
+    const changes = keys
+      .filter(() => this.#random() < share)
+      .map((key) => ({ key, value: deletes && this.#existing.has(key) && this.#random() < 0.3 ? undefined : String(number) }));
+    const revision = await until('a write to be answered', async () => {
+      try {
+        const { succeeded, header, responses } = await this.#client
+          .txn()
+          .if(compare.version('step', '=', number))
+          .then(op.put('step', ''), ...changes.map(({ key, value }) => (value === undefined ? op.delete(key) : op.put(key, value))))
+          .else(op.get('step'))
+          .commit({ timeoutMs: 1000 });
+        return succeeded ? header.revision : responses[0]?.responseRange?.kvs[0]?.modRevision;
+      } catch (error) {
+        if (isOutage(error)) return undefined;
+        throw error;
+      }
+    });
+    for (const { key, value } of changes) this.#existing[value === undefined ? 'delete' : 'add'](key);
+    this.steps.push({ revision, changes });
+  }
+}
+
+/** A watch of a prefix that records what it is given. */
+export class RecordedWatch {
+  readonly watcher: Watcher;
+  readonly #prefix: string;
+  readonly #events: string[] = [];
+  readonly #violations: string[] = [];
+  #from: number;
+  /** The revision up to which it was told that it has everything, by an event or a notification. */
+  #reached = 0;
+  #error: Error | undefined;
+
+  /** @param from  0 for changes from now on */
+  constructor(client: Client, prefix: string, from: number) {
+    this.#prefix = prefix;
+    this.#from = from;
+    this.watcher = client.watch(prefix, { prefix: true, startRevision: from });
+    this.watcher.onCreated = () => (this.#from ||= this.watcher.nextRevision);
+    this.watcher.onEnd = (error) => (this.#error = error);
+    this.watcher.onBatch = ({ events, revision }) => {
+      const first = events[0]?.kv.modRevision ?? Infinity;
+      if (first <= this.#reached) this.#violations.push(`an event at ${first} after revision ${this.#reached}`);
+      for (const { type, kv } of events)
+        this.#events.push(describeChange(kv.modRevision, { key: String(kv.key), value: type === 1 ? undefined : String(kv.value) }));
+      this.#reached = Math.max(this.#reached, events.at(-1)?.kv.modRevision ?? revision);
+    };
+  }
+
+  get count(): number {
+    return this.#events.length;
+  }
+
+  isDone(revision: number): boolean {
+    return this.watcher.ended || this.#reached >= revision;
+  }
+
+  /** @param compacted  the newest revision that a compaction was requested for */
+  verify(steps: readonly Step[], compacted: number): void {
+    const name = `the watch of ${this.#prefix} from ${this.#from}`;
+    const expected = steps
+      .filter(({ revision }) => revision >= this.#from && revision <= this.#reached)
+      .flatMap(({ revision, changes }) =>
+        changes.filter(({ key }) => key.startsWith(this.#prefix)).map((c) => describeChange(revision, c)),
+      );
+    const at = expected.findIndex((event, i) => event !== this.#events[i]);
+    expect([at, this.#events[at], this.count, this.#violations], name).toEqual([-1, expected[at], expected.length, []]);
+    if (this.#error === undefined) return;
+    if (!(this.#error instanceof WatchCanceledError)) throw this.#error;
+    expect(this.#error.compactRevision, name).toBeGreaterThan(0);
+    expect(this.#error.compactRevision, name).toBeLessThanOrEqual(compacted);
+  }
+}
