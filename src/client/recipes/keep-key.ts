@@ -28,10 +28,13 @@ export async function keepKey(session: Session, written: WrittenKey, stop?: Abor
   const { client, lease } = session;
   const { key, value } = written;
   const { signal, release } = either(session.lost, stop);
-  for (let { revision } = written; !signal.aborted && !client.connection.closed; ) {
+  for (let { revision } = written; !signal.aborted && !client.connection.closed;) {
     try {
       await changed(client, [{ key, type: 'delete' }], revision, { signal });
-      const write = client.txn().if(compare.version(key, '=', 0)).then(op.put(key, value, { lease }));
+      const write = client
+        .txn()
+        .if(compare.version(key, '=', 0))
+        .then(op.put(key, value, { lease }));
       revision = revisionOf(await write.commit({ signal }).catch(leaseGone));
     } catch (error) {
       // The lease was revoked, and its next renewal may be far away.

@@ -108,8 +108,8 @@ describe.each([
     const holder = await Session.create(member.client);
     await new Mutex(holder, 'taken').lock();
     const session = await Session.create(client);
-    // Its own stream stays.
-    await until('the session is renewed', () => Promise.resolve(openCalls() >= 2));
+    // These streams stay: the renewals of both sessions, and the holder's watch of its key.
+    await until('the session is renewed', () => Promise.resolve(openCalls() >= 3));
     const before = openCalls();
     for (let after = 0; after < 12; after++) await use(client, session, after);
     await until(`calls are over: ${openCalls()} instead of ${before}`, () => Promise.resolve(openCalls() === before));

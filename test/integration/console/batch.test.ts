@@ -41,6 +41,17 @@ describe('a deletion', () => {
     expect(await all()).toEqual({ 'd/b': 'theirs', 'd/new': '5', e: '4' });
   });
 
+  it('is undone without the keys of locks', async () => {
+    const { ID: lease } = await visitor.member.client.grantLease(600);
+    const lockKey = `d/job/${lease.toString(16)}`;
+    for (const key of [lockKey, 'd/leased']) await visitor.member.client.put(key, '', { lease });
+    const ranges = [below('d/')];
+    const { revision } = await plan({ what: 'delete', ranges });
+    await carryOut({ what: 'delete', ranges }, revision);
+    expect(await carryOut({ what: 'restore', ranges, except: [] }, revision)).toMatchObject({ done: 1, lostKeys: [lockKey] });
+    expect(await all()).toEqual({ 'd/leased': '' });
+  });
+
   it('of more keys than a transaction takes is divided, and can be taken back', async () => {
     const pairs = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`d/${String(i).padStart(3, '0')}`, `value ${i}`]));
     await put(pairs);

@@ -351,7 +351,6 @@ describe('members', () => {
     const a = await open({ resolverPrefix: 'p', resolverTtlSeconds: 60, advertiseClientUrl: 'self:1' });
     const seen = async (): Promise<string[]> => (await a.client().members()).map((m) => `${m.name}@${m.clientURLs.join()}`).sort();
     await until('its own registration', async () => (await member.client.get('p/self:1')).count === 1);
-    await member.client.delete('p/self:1');
     const values = [
       '{"Addr":"b:1","Metadata":"{\\"name\\":\\"bob\\"}"}',
       '{"Addr":"c:1"}',
@@ -360,9 +359,10 @@ describe('members', () => {
       '{"Addr":"d:1","Metadata":"{"}',
     ];
     for (const [i, value] of values.entries()) await member.client.put(`p/${i}`, value);
-    await until('both', async () => (await seen()).join() === '@c:1,bob@b:1');
+    await until('all three', async () => (await seen()).join() === '@c:1,bob@b:1,host@self:1');
     await member.client.delete('p/', { prefix: true });
-    await until('nobody', async () => (await seen()).join() === 'host@self:1');
+    await until('nobody else', async () => (await seen()).join() === 'host@self:1');
+    await until('its registration to be written again', async () => (await member.client.get('p/self:1')).count === 1);
   });
 
   it('are registered again when their lease is lost', async () => {

@@ -31,7 +31,8 @@ it('is written on a lease of ten seconds, again when that was lost, and ends wit
   ]);
   await pass(1);
   script.answers.push(new Error('away'), { ID: 8n, TTL: 10 });
-  script.last.answer({ header: undefined, ID: 7n, TTL: 0 });
+  const renewals = script.streams[script.asked.findIndex(({ path }) => path.endsWith('LeaseKeepAlive'))];
+  renewals?.answer({ header: undefined, ID: 7n, TTL: 0 });
   await pass(999);
   expect(sent()).toEqual([['LeaseGrant', 10]]);
   await pass(1);
