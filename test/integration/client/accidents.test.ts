@@ -6,8 +6,8 @@ import { Client } from '../../../src/client/client.ts';
 import { unreached } from '../../../src/client/errors.ts';
 import { Election, listService, Mutex, op, registerService, Session, Topic, watchService, withLock } from '../../../src/client/index.ts';
 import { PassLayer } from '../../../src/client/layer.ts';
-import { until } from '../../support/member.ts';
 import { memberForEach } from '../../support/own-member.ts';
+import { until } from '../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));

@@ -1,10 +1,11 @@
 // Progress notifications in the orders that real etcd releases send them.
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { Init } from '../../../src/api/proto-io.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { ordersProgress } from '../../../src/client/progress-requests.ts';
 import { WatchClient } from '../../../src/client/watch.ts';
+import { until } from '../../support/wait.mjs';
 import { ScriptLayer } from './script-layer.ts';
 
 let script: ScriptLayer<WatchRequest, WatchResponse>;
@@ -23,12 +24,12 @@ const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchR
 const notify = (revision: number): void => answer({ header: { revision }, watchId: -1 });
 const event = (watchId: number, modRevision: number): void =>
   answer({ header: { revision: 9 }, watchId, events: [{ kv: { modRevision } }] });
-const sent = (send: () => void): Promise<void> => {
+const sent = (send: () => void): Promise<unknown> => {
   const before = script.streams[0]?.sent.length ?? 0;
   send();
-  return vi.waitFor(() => expect(script.last.sent.length).toBe(before + 1), { interval: 1 });
+  return until('a request', () => script.streams[0]?.sent.length === before + 1);
 };
-const request = (): Promise<void> => sent(() => client.requestProgress());
+const request = (): Promise<unknown> => sent(() => client.requestProgress());
 
 /** Opens a watch that the member confirms at revision 9. Returns its log. */
 async function watch(watchId: number, startRevision: number): Promise<string[]> {

@@ -2,9 +2,10 @@
 // killed members. TSETCD_WATCH_EVENTS sets the number of events for each release, TSETCD_SEED the random choices.
 import { expect, it } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
-import { reference, until } from '../../../support/member.ts';
+import { reference } from '../../../support/member.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { random } from '../../../support/random.ts';
+import { until } from '../../../support/wait.mjs';
 import { LockWorkload } from './lock-workload.ts';
 import { releases, startRelease } from './releases.ts';
 import { RecordedWatch, Writer } from './watch-workload.ts';

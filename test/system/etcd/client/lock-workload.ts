@@ -1,7 +1,7 @@
 /** Sessions that compete for a lock and an election while somebody deletes and restores their keys. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, compare, Election, LeaseExpiredError, Mutex, op, Session } from '../../../../src/client/index.ts';
 import { isOutage } from '../../../../src/client/outage.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 const timeoutMs = 1000;
 

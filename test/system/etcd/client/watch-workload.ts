@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { type Client, compare, op, WatchCanceledError, type Watcher } from '../../../../src/client/index.ts';
 import { isOutage } from '../../../../src/client/outage.ts';
-import { until } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
 
 const keys = Array.from({ length: 100 }, (_, i) => `k/${String(i).padStart(2, '0')}`);
 
