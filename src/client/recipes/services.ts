@@ -101,8 +101,9 @@ export async function registerService(
 export async function listService(client: Client, service: string, options: CallOptions = {}): Promise<ServiceEndpoint[]> {
   checkClient(client, 'listService');
   checkOptions(options, callOptions, 'listService');
-  const { kvs } = await client.get(keyUnder(service, '/'), { ...options, prefix: true });
-  return kvs.flatMap(endpointOf);
+  const prefix = keyUnder(service, '/');
+  const { kvs } = await client.get(prefix, { ...options, prefix: true });
+  return kvs.flatMap((kv) => endpointOf(kv, prefix));
 }
 
 /**
@@ -122,7 +123,7 @@ async function* follow(client: Client, service: string, options: WaitOptions): A
   for (let isFirst = true; !stopped(); isFirst = false) {
     try {
       const { kvs, header } = await (isFirst ? read() : despiteOutages(read, options.signal));
-      yield kvs.flatMap(endpointOf);
+      yield kvs.flatMap((kv) => endpointOf(kv, key));
       const changes = [
         { key, prefix: true, type: 'put' },
         { key, prefix: true, type: 'delete' },
@@ -135,10 +136,13 @@ async function* follow(client: Client, service: string, options: WaitOptions): A
   }
 }
 
-function endpointOf(kv: KeyValue): ServiceEndpoint[] {
+/** @param prefix  the service's name and a slash */
+function endpointOf(kv: KeyValue, prefix: Uint8Array): ServiceEndpoint[] {
   try {
     const { Addr, Metadata } = JSON.parse(utf8Text(kv.value)) as { readonly Addr?: unknown; readonly Metadata?: unknown };
-    return typeof Addr === 'string' && Addr !== '' ? [{ address: Addr, metadata: Metadata ?? null }] : [];
+    if (typeof Addr !== 'string' || Addr === '') return [];
+    // `api/v2/ADDRESS` is an endpoint of the service `api/v2`, not of `api`.
+    return utf8Text(kv.key.subarray(prefix.length)).endsWith(`/${Addr}`) ? [] : [{ address: Addr, metadata: Metadata ?? null }];
   } catch {
     return [];
   }

@@ -69,3 +69,11 @@ it('is found with what it says of itself; keys that hold something else are pass
     { address: 'b:1', metadata: null },
   ]);
 });
+
+it('a service does not have the endpoints of one whose name continues its own', async () => {
+  const entry = (key: string, Addr: string): object => ({ key: Buffer.from(key), value: Buffer.from(JSON.stringify({ Addr })) });
+  script.answers.push({
+    kvs: [entry('api/a:1', 'a:1'), entry('api/by-go', 'b:1'), entry('api/unix:/s', 'unix:/s'), entry('api/v2/c:1', 'c:1')],
+  });
+  expect((await listService(client, 'api')).map(({ address }) => address)).toEqual(['a:1', 'b:1', 'unix:/s']);
+});
