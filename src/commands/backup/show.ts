@@ -3,6 +3,7 @@ import { Lease } from '../../api/gen/leasepb.ts';
 import { compareBytes, hasPrefix } from '../../base/bytes.ts';
 import { endObject, headObject, pairObject } from '../../client/export-records.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
+import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgs } from '../process/exit.ts';
 import { stdout } from '../process/output.ts';
@@ -35,19 +36,19 @@ export const show: CommandSpec = {
   summary: 'Show the keys in a backup',
   about: [
     'Shows keys and values of the newest backup, or as they were at a time or revision, without restoring them: all, or those with a prefix.',
-    'With -w json they are the lines that `export` writes: `apply` brings them back into a running cluster, and writes only what differs. `import` also takes keys with leases.',
+    'With -w json and without --decode, they are the lines that `export` writes: `apply` brings them back into a running cluster, and writes only what differs. `import` also takes keys with leases.',
   ],
   examples: [
     { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'what lay below config/ ten minutes ago' },
     { command: 'backup show config/ --from=/mnt/backups --at=10m -w json | tsetcd apply -f -', about: 'and bring it back' },
   ],
-  flags: byName([...whichFlags, ...decryptFlags, ...from]),
+  flags: byName([...whichFlags, ...decryptFlags, ...from, ...outputFlags]),
   required: ['from'],
   complete: ['keys'],
   run: (inv) =>
     withPlace(inv, 'from', async (all) => {
       if (inv.args.length > 1) throw badArgs('backup show takes at most one prefix');
-      const { format } = await inv.printer();
+      const { format, options } = await inv.printer();
       const prefix = toBytes(inv.args[0] ?? '');
       const { entry, file, past } = await opened(inv, all, async () => undefined);
       try {
@@ -59,7 +60,7 @@ export const show: CommandSpec = {
           .filter(({ key }) => key.length > 0);
         const times = new Map(pairs.some((kv) => kv.lease !== 0n) ? leasesIn(content) : []);
         all.quiet();
-        if (format !== 'json' && format !== 'jsonl')
+        if ((format !== 'json' && format !== 'jsonl') || options.decode !== undefined)
           inv.print('get', { header: { ...noHeader, revision: past.revision }, kvs: pairs, more: false, count: pairs.length });
         else {
           stdout(`${JSON.stringify(headObject(prefix, past.revision))}\n`);

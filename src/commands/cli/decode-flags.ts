@@ -4,7 +4,7 @@ import type { Decode, Decoded } from '../../decode/values.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { ioText } from '../process/io-text.ts';
 import { stderr } from '../process/output.ts';
-import { forTerminal } from '../text/quote.ts';
+import { terminalText } from '../text/quote.ts';
 import type { Flags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 
@@ -68,7 +68,7 @@ export async function shownDecoded(flags: Flags): Promise<((value: Uint8Array) =
     try {
       return decode(value);
     } catch (error) {
-      if (!told) stderr(forTerminal(Buffer.from(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`)));
+      if (!told) stderr(terminalText(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`));
       told = true;
       return undefined;
     }

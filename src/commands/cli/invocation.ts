@@ -8,10 +8,11 @@ import type { Init } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { Kind, Kinds } from '../printers/kinds.ts';
-import { makePrinter, type Printer } from '../printers/printer.ts';
+import type { Printer } from '../printers/printer.ts';
 import { applyEnvironment, variableOf } from './environment.ts';
 import { clientOptions } from './client-options.ts';
 import { applyContext } from './contexts.ts';
+import { choosePrinter } from './output-flags.ts';
 import { rpcFailure } from './rpc-failure.ts';
 import type { Flags } from './flags.ts';
 import { badArgs } from '../process/exit.ts';
@@ -215,7 +216,7 @@ export class Invocation {
       columns: this.isTsetcd ? process.stdout.columns : undefined,
       page: (text: string) => this.page(text),
     };
-    this.#printer ??= await makePrinter(flags.string('write-out'), options, flags.has('utf8'));
+    this.#printer ??= await choosePrinter(flags, options);
     return this.#printer;
   }
 

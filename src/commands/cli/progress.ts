@@ -5,6 +5,7 @@
 import { isatty } from 'node:tty';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
+import { terminalText } from '../text/quote.ts';
 import { colourful } from './colours.ts';
 import type { Invocation } from './invocation.ts';
 
@@ -33,12 +34,12 @@ export async function progress(inv: Invocation, label: string, unit: (n: number)
   if (!inv.isTsetcd || !isatty(2) || env['TERM'] === 'dumb' || env['CI'] !== undefined || !(process.stderr.columns > 0)) return silent;
   const { default: ora } = await import('ora');
   // Do not read the terminal's input: it may be meant for the next command.
-  const spinner = ora({ text: label, stream: process.stderr, discardStdin: false, color: colourful(inv) ? 'cyan' : false });
+  const spinner = ora({ text: terminalText(label), stream: process.stderr, discardStdin: false, color: colourful(inv) ? 'cyan' : false });
   const began = performance.now();
   let drawn = -Infinity;
   let saying = '';
   const draw = (text: string): void => {
-    spinner.text = text;
+    spinner.text = terminalText(text);
     if (performance.now() - began < patienceMs) return;
     // Draw here, since no timer runs during synchronous work.
     if (spinner.isSpinning) spinner.render();

@@ -8,7 +8,7 @@ import { editDistance } from '../../base/edit-distance.ts';
 import { findCommand, flagsAt, suggestions, UnknownCommand } from './find.ts';
 import { FlagError, Flags, HelpWanted } from './flags.ts';
 import { Invocation, type Program } from './invocation.ts';
-import { outputDone, stderr, stdout } from '../process/output.ts';
+import { outputDone, setEscaping, stderr, stdout } from '../process/output.ts';
 import { rpcFailure } from './rpc-failure.ts';
 import { pathText, type CommandPath, type FlagSpec } from './spec.ts';
 
@@ -36,6 +36,7 @@ const otherNames: Readonly<Partial<Record<string, string>>> = {
 /** Runs one command line with a given tree of commands. */
 export async function runTree(program: Program, argv: readonly string[]): Promise<number> {
   const { name, root } = program;
+  setEscaping(name !== 'etcdctl' && name !== 'etcdutl');
   let found: { path: CommandPath; argv: readonly string[] };
   try {
     found = findCommand(root, argv, { program: name, globals: program.globals });

@@ -11,7 +11,8 @@ import { colourful } from './colours.ts';
 import { type CommandError, Hint } from '../process/exit.ts';
 import { explain, tellUnreachable } from './explain.ts';
 import type { Invocation } from './invocation.ts';
-import { stderr } from '../process/output.ts';
+import { escapesControls, stderr, writeControls } from '../process/output.ts';
+import { terminalText } from '../text/quote.ts';
 
 export function tellError(error: CommandError, inv: Invocation): void {
   const { isTsetcd: own } = inv;
@@ -30,7 +31,8 @@ export function tellError(error: CommandError, inv: Invocation): void {
     return;
   }
   const paint = new Chalk({ level: colourful(inv) ? 1 : 0 });
-  if (error.message !== '') stderr(`${paint.red('Error:')} ${error.message}\n`);
-  if (hint !== undefined) stderr(`${paint.cyan('hint:')} ${hint}\n`);
+  const labeled = (label: string, text: string): void => writeControls(2, `${label} ${escapesControls(2) ? terminalText(text) : text}\n`);
+  if (error.message !== '') labeled(paint.red('Error:'), error.message);
+  if (hint !== undefined) labeled(paint.cyan('hint:'), hint);
   else if (!own || !isatty(2)) tellUnreachable(error.cause, inv);
 }

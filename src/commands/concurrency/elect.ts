@@ -5,6 +5,7 @@ import { badArgs } from '../process/exit.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { waitFailure } from '../cli/rpc-failure.ts';
 import { stopSignal } from '../process/signals.ts';
+import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { toBytes } from '../text/quote.ts';
 import { holdUntil } from './hold.ts';
@@ -47,7 +48,7 @@ export const elect: CommandSpec = {
     { command: 'elect primary host-1', about: 'campaigns as host-1' },
     { command: 'elect --listen primary', about: 'shows who leads' },
   ],
-  flags: [{ name: 'listen', short: 'l', type: 'bool', usage: 'only watch: print each leader' }],
+  flags: [{ name: 'listen', short: 'l', type: 'bool', usage: 'only watch: print each leader' }, ...outputFlags],
   async run(inv) {
     const [name, proposal] = inv.args;
     if (name === undefined || inv.args.length > 2)

@@ -3,8 +3,9 @@ import { Client } from '../../client/client.ts';
 import { type Difference, pairDifferences, type Pairs } from '../../client/pair-differences.ts';
 import type { Decoded } from '../../decode/values.ts';
 import { clientOptions } from '../cli/client-options.ts';
-import { decodeFlags, shownDecoded } from '../cli/decode-flags.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
+import { outputFlags } from '../cli/output-flags.ts';
+import { type Change, changeSink, isPlain, jsonStyleOf } from '../printers/changes.ts';
+import { badArgs, ExitCode } from '../process/exit.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { Collected, stderr } from '../process/output.ts';
 import { progress } from '../cli/progress.ts';
@@ -12,7 +13,7 @@ import { rpcFailure } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
 import { rangeParts } from '../kv/range-parts.ts';
-import { type JsonStyle, messageJson, styleOf } from '../printers/json.ts';
+import { type JsonStyle, messageJson } from '../printers/json.ts';
 import { printable, toBytes } from '../text/quote.ts';
 import { counted } from '../cli/words.ts';
 
@@ -86,10 +87,13 @@ function sameContent({ old, new: other }: Difference, show: Show): boolean {
   );
 }
 
-function asJson(d: Difference, style: JsonStyle): string {
-  const side = (name: string, kv: KeyValue | undefined): string =>
-    kv === undefined ? '' : `,"${name}":${messageJson('mvccpb.KeyValue', kv, style)}`;
-  return `{"change":"${d.change}"${side('old', d.old)}${side('new', d.new)}}\n`;
+function asChange(d: Difference, style: JsonStyle): Change {
+  const pairs = (['old', 'new'] as const).flatMap((side) => (d[side] === undefined ? [] : [{ side, kv: d[side] }]));
+  return {
+    json: () =>
+      `{"change":"${d.change}"${pairs.map(({ side, kv }) => `,"${side}":${messageJson('mvccpb.KeyValue', kv, style)}`).join('')}}`,
+    rows: pairs.map(({ side, kv }) => ({ cells: [d.change, side], kv })),
+  };
 }
 
 async function sides(inv: Invocation): Promise<readonly [Side, Side]> {
@@ -122,7 +126,7 @@ export const diff: CommandSpec = {
     'Compares the keys with a prefix, or all of them, with those with another prefix, as of another revision, or of another cluster, and prints what differs: `-` for keys that are only on the first side, `+` for those that are only on the second, `~` for those with another value, and the values below.',
     'Both sides are read in order and at one revision each, however large they are. Exit code 0 says that there is no difference, 1 that there are some, and any other that something failed, which standard error tells.',
     'With --decode, what values say is compared, and only the lines that differ are shown: JSON that is written in another way is no difference.',
-    'With `-w json` or `-w jsonl`, each difference is one line of JSON.',
+    'With `-w json` or `-w jsonl`, each difference is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. With `-w csv`, `-w grid` or --columns, each side of a difference is a row.',
   ],
   examples: [
     { command: 'diff config/ staging/', about: 'two prefixes' },
@@ -139,17 +143,16 @@ export const diff: CommandSpec = {
     },
     { name: 'other-rev', type: 'int', usage: 'revision of the second side; 0 for the newest' },
     { name: 'rev', type: 'int', usage: 'revision of the first side; 0 for the newest' },
-    ...decodeFlags,
+    ...outputFlags,
   ],
   complete: ['keys', 'keys'],
   async run(inv) {
     inv.readEnvironment();
-    const { format, options } = await inv.printer();
-    const decode = await shownDecoded(inv.flags);
+    const printer = await inv.printer();
+    const { decode } = printer.options;
     const byLine = decode && (await decodedLines(decode));
-    const style = styleOf(decode === undefined ? options : { ...options, utf8: true, decode });
-    if (!['simple', 'json', 'jsonl'].includes(format))
-      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    const style = jsonStyleOf(printer);
+    const sink = isPlain(printer) ? undefined : changeSink(printer, ['change', 'side']);
     const [left, right] = await sides(inv);
     const keysOnly = inv.flags.bool('keys-only');
     const counts: Record<Exclude<Difference['change'], 'same'>, number> = { added: 0, removed: 0, changed: 0 };
@@ -161,8 +164,10 @@ export const diff: CommandSpec = {
         meter.update(++keys, 0);
         if (d === undefined || d.change === 'same' || (decode !== undefined && sameContent(d, decode))) continue;
         counts[d.change]++;
-        out.text(format === 'simple' ? shown(d, keysOnly, byLine) : asJson(d, style));
+        if (sink === undefined) out.text(shown(d, keysOnly, byLine));
+        else sink.add(asChange(d, style));
       }
+      sink?.end();
     } catch (error) {
       throw rpcFailure(error, ExitCode.BadConnection);
     } finally {

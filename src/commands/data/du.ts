@@ -9,7 +9,7 @@ import { type KeyRange, prefixRange } from '../kv/keys.ts';
 import { rangeParts } from '../kv/range-parts.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { stderr } from '../process/output.ts';
-import { printable, toBytes } from '../text/quote.ts';
+import { fromBytes, printable, toBytes } from '../text/quote.ts';
 
 interface Folder {
   readonly name: string;
@@ -112,13 +112,14 @@ export const du: CommandSpec = {
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const prefix = toBytes(inv.args[0] ?? '');
-    const from = printable(prefix).length;
+    const from = fromBytes(prefix).length;
     const folders = new Map<string, Folder>();
     const total: Folder = { name: printable(prefix), keys: 0, bytes: 0, historyBytes: 0 };
     const countersOf = (key: Uint8Array): readonly Folder[] => {
-      const name = folderOf(printable(key), from, depth);
+      const name = folderOf(fromBytes(key), from, depth);
       let folder = folders.get(name);
-      if (folder === undefined && folders.size < foldersMax) folders.set(name, (folder = { name, keys: 0, bytes: 0, historyBytes: 0 }));
+      if (folder === undefined && folders.size < foldersMax)
+        folders.set(name, (folder = { name: printable(toBytes(name)), keys: 0, bytes: 0, historyBytes: 0 }));
       return folder === undefined ? [total] : [folder, total];
     };
     const range = prefixRange(prefix);

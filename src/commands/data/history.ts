@@ -1,27 +1,64 @@
 import { KV } from '../../api/gen/methods.ts';
 import { etcdRevisionsMax, isHistoryCostly, type KeyChange, keyHistory } from '../../client/key-history.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { Collected, stderr } from '../process/output.ts';
+import { badArgs } from '../process/exit.ts';
+import { stderr, stdout } from '../process/output.ts';
 import { withBackupFlags } from '../backup/past-flags.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { messageJson } from '../printers/json.ts';
+import { outputFlags } from '../cli/output-flags.ts';
+import { type Change, changeSink, isPlain, jsonStyleOf } from '../printers/changes.ts';
+import { lineOf } from '../printers/decoded.ts';
+import { type JsonStyle, messageJson } from '../printers/json.ts';
+import type { PrintOptions } from '../printers/printer.ts';
 import { hex16 } from '../printers/simple.ts';
 import { printable, toBytes } from '../text/quote.ts';
 import { type Known, knownColumns, timeText, WrittenAsker } from '../kv/known-times.ts';
 
-function simpleText(steps: readonly KeyChange[], known: Known): string {
+/** A value on one line, decoded if that was asked for. */
+function valueText(value: Uint8Array, { decode }: PrintOptions): string {
+  const decoded = decode?.(value);
+  return printable(decoded === undefined ? value : toBytes(lineOf(decoded)));
+}
+
+function simpleText(steps: readonly KeyChange[], known: Known, options: PrintOptions): string {
   const columns = knownColumns(steps, known);
   const rows = steps.map(({ kv, deleted }) => [
     String(kv.modRevision),
     deleted ? 'delete' : 'put',
     deleted ? '' : `version ${kv.version}`,
     ...columns(kv),
-    deleted ? '' : `${printable(kv.value)}${kv.lease === 0n ? '' : ` (lease ${hex16(kv.lease)})`}`,
+    deleted ? '' : `${valueText(kv.value, options)}${kv.lease === 0n ? '' : ` (lease ${hex16(kv.lease)})`}`,
   ]);
   const widths = (rows[0] ?? []).slice(0, -1).map((_, i) => rows.reduce((most, row) => Math.max(most, row[i]?.length ?? 0), 0));
   const padded = (cell: string, i: number): string => (i === 0 ? cell.padStart(widths[i] ?? 0) : cell.padEnd(widths[i] ?? 0));
   return rows.map((row) => `${row.map(padded).join('  ').trimEnd()}\n`).join('');
+}
+
+async function gridText(steps: readonly KeyChange[], known: Known, options: PrintOptions): Promise<string> {
+  const { box } = await import('../printers/box.ts');
+  const columns = knownColumns(steps, known);
+  const rows = steps.map(({ kv, deleted }) => [
+    String(kv.modRevision),
+    deleted ? 'delete' : 'put',
+    deleted ? '' : String(kv.version),
+    deleted ? '' : valueText(kv.value, options),
+    kv.lease === 0n ? '' : hex16(kv.lease),
+    ...columns(kv),
+  ]);
+  const more = ['time', 'user'].slice(0, (rows[0]?.length ?? 5) - 5);
+  return box(['revision', 'change', 'version', 'value', 'lease', ...more], rows, { align: 'left' });
+}
+
+/** @param hasTimes  whether rows have the columns of time and user */
+function asChange({ kv, deleted }: KeyChange, known: Known, style: JsonStyle, hasTimes: boolean): Change {
+  const type = deleted ? 'DELETE' : 'PUT';
+  const written = known.get(kv.modRevision);
+  const time = written?.time === undefined ? '' : timeText(written.time);
+  const more = written === undefined ? '' : `${time === '' ? '' : `,"time":"${time}"`},"user":${JSON.stringify(written.user)}`;
+  return {
+    json: () => `{"type":"${type}","kv":${messageJson('mvccpb.KeyValue', kv, style)}${more}}`,
+    rows: [{ cells: hasTimes ? [type, time, written?.user ?? ''] : [type], kv }],
+  };
 }
 
 interface Found {
@@ -74,7 +111,7 @@ export const history: CommandSpec = {
     'On a terminal, or with --times, it also shows when (UTC) and as which user each was written. Members of tsetcd know that, an etcd does not. A deletion has no user if the lease of the key expired, or root revoked it.',
     `From an etcd, at most the newest ${etcdRevisionsMax} changes are read unless --limit or --from-rev is given.`,
     'With --from it reads backups instead of the cluster, and so goes behind compactions. Times are then those of `backup run --continuous`, for an etcd too.',
-    'With `-w jsonl` each change is one line of JSON, with `-w grid` there is a table.',
+    'With `-w jsonl` each change is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. `-w grid`, `-w csv` and --columns print a row per change.',
   ],
   examples: [
     { command: 'history config/app', about: 'all that is known' },
@@ -92,6 +129,7 @@ export const history: CommandSpec = {
     { name: 'limit', type: 'int', usage: 'only the newest so many changes; 0 for all' },
     { name: 'times', type: 'bool', usage: 'show when and by whom, also where the output is no terminal' },
     { name: 'to-rev', type: 'int', usage: 'end at this revision; 0 for the newest' },
+    ...outputFlags,
   ]),
   complete: ['keys'],
   async run(inv) {
@@ -99,45 +137,27 @@ export const history: CommandSpec = {
     if (inv.args.length !== 1 || keyText === undefined || keyText === '') throw badArgs('history command needs one key');
     for (const flag of ['backup', 'cluster-id'])
       if (inv.flags.given(flag) && !inv.flags.given('from')) throw badArgs(`--${flag} needs --from, the place of the backups`);
-    const { format, options } = await inv.printer();
-    if (!['simple', 'json', 'jsonl', 'grid'].includes(format))
-      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    const printer = await inv.printer();
+    const { format, options } = printer;
+    const isGrid = format === 'grid' && options.pairColumns === undefined;
+    const hasTimes = inv.flags.bool('times');
+    const sink = isPlain(printer) || isGrid ? undefined : changeSink(printer, hasTimes ? ['event', 'time', 'user'] : ['event']);
     const limit = inv.flags.int('limit');
     const key = toBytes(keyText);
     const found = inv.flags.given('from') ? await inBackups(inv, key, limit) : await inCluster(inv, key, limit);
     const { steps } = found;
     // Without these flags, scripts get the same columns as in earlier versions.
-    const showsTimes = format.startsWith('json') || inv.flags.given('from') || inv.flags.bool('times') || process.stdout.isTTY === true;
+    const showsTimes = printer.supports('document') || inv.flags.given('from') || hasTimes || process.stdout.isTTY === true;
     const known: Known = showsTimes ? found.known : new Map();
-    if (steps.length > 0 && showsTimes && known.size === 0 && (format === 'simple' || format === 'grid'))
+    if (steps.length > 0 && showsTimes && known.size === 0 && sink === undefined)
       stderr(
         inv.flags.given('from')
           ? '(when this was written is not known: no continuous backup ran then, or the cluster was restored since)\n'
           : '(no member knows when this was written: etcd does not store it, and tsetcd cannot tell it for restored data, or after a clock was wrong)\n',
       );
-    const out = new Collected();
-    if (format === 'grid') {
-      const { box } = await import('../printers/box.ts');
-      const columns = knownColumns(steps, known);
-      const rows = steps.map(({ kv, deleted }) => [
-        String(kv.modRevision),
-        deleted ? 'delete' : 'put',
-        deleted ? '' : String(kv.version),
-        deleted ? '' : printable(kv.value),
-        kv.lease === 0n ? '' : hex16(kv.lease),
-        ...columns(kv),
-      ]);
-      const more = ['time', 'user'].slice(0, (rows[0]?.length ?? 5) - 5);
-      inv.page(box(['revision', 'change', 'version', 'value', 'lease', ...more], rows, { align: 'left' }));
-    } else if (format === 'simple') out.text(simpleText(steps, known));
-    else
-      for (const { kv, deleted } of steps) {
-        const written = known.get(kv.modRevision);
-        const time = written?.time === undefined ? '' : `,"time":"${timeText(written.time)}"`;
-        const more = written === undefined ? '' : `${time},"user":${JSON.stringify(written.user)}`;
-        const pair = messageJson('mvccpb.KeyValue', kv, { utf8: options.utf8, hexIds: false });
-        out.text(`{"type":"${deleted ? 'DELETE' : 'PUT'}","kv":${pair}${more}}\n`);
-      }
-    out.flush();
+    if (sink === undefined) return isGrid ? inv.page(await gridText(steps, known, options)) : stdout(simpleText(steps, known, options));
+    const style = jsonStyleOf(printer);
+    for (const step of steps) sink.add(asChange(step, known, style, hasTimes));
+    sink.end();
   },
 };

@@ -1,7 +1,6 @@
 /** Compares two decoded values line by line. */
 import { structuredPatch } from 'diff';
-import { utf8, utf8Text } from '../../base/bytes.ts';
-import { forTerminal } from '../text/quote.ts';
+import { terminalText } from '../text/quote.ts';
 
 /** Unchanged lines shown around each difference. */
 const context = 3;
@@ -22,5 +21,5 @@ export function lineDifferences(before: string | undefined, after: string | unde
 }
 
 function signed(sign: string, text: string | undefined): string[] {
-  return (text?.replace(/\n$/, '').split('\n') ?? []).map((line) => `${sign} ${utf8Text(forTerminal(utf8(line)))}`.trimEnd());
+  return (text?.replace(/\n$/, '').split('\n') ?? []).map((line) => `${sign} ${terminalText(line)}`.trimEnd());
 }

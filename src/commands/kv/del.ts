@@ -7,6 +7,7 @@ import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import type { Flags } from '../cli/flags.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { stderr } from '../process/output.ts';
+import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counted } from '../cli/words.ts';
 import { printable, quote } from '../text/quote.ts';
@@ -69,6 +70,7 @@ export const del: CommandSpec = {
     { name: 'prev-kv', type: 'bool', usage: 'print the deleted pairs' },
     { name: 'range', type: 'bool', usage: 'delete a range without the pause of two seconds' },
     ...guardFlags,
+    ...outputFlags,
   ],
   complete: ['keys'],
   async run(inv) {

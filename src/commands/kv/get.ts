@@ -14,8 +14,7 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { stdout } from '../process/output.ts';
 import { quote } from '../text/quote.ts';
 import type { RangeHead, RangeSink } from '../printers/kinds.ts';
-import type { Printer } from '../printers/printer.ts';
-import { chosenOutput, outputFlags } from './chosen-output.ts';
+import { hasOutputFlag, outputFlags } from '../cli/output-flags.ts';
 import { checkSpanFlags, explainNoMatch, keyRange, reportExtraWords } from './keys.ts';
 import { bytesOf, isDivisible, rangeParts, streamed, type RangePart, type RangeReader } from './range-parts.ts';
 
@@ -106,8 +105,8 @@ async function* parts(inv: Invocation, request: Init<RangeRequest>): AsyncGenera
   else yield { head: whole, kvs: whole.kvs };
 }
 
-async function open(inv: Invocation, head: RangeHead, chosen: Printer | undefined): Promise<RangeSink> {
-  const printer = chosen ?? (await inv.printer());
+async function open(inv: Invocation, head: RangeHead): Promise<RangeSink> {
+  const printer = await inv.printer();
   const { format } = printer;
   if (inv.flags.bool('count-only') && format !== 'fields') throw badArgs('--count-only is only for `--write-out=fields`');
   if (inv.flags.bool('print-value-only') && format !== 'simple') throw badArgs('print-value-only is only for `--write-out=simple`');
@@ -188,15 +187,14 @@ export const get: CommandSpec = {
     const isAll = inv.isTsetcd && inv.args.length === 0 && inv.flags.bool('prefix');
     const request = { ...getRequest(inv.flags, isAll ? [''] : inv.args), ...(await pastRevision(inv)) };
     reportExtraWords(inv, inv.args.slice(2));
-    const chosen = await chosenOutput(inv);
     if (inv.flags.has('raw') && inv.flags.bool('raw')) {
-      if (chosen !== undefined) throw badArgs('--raw prints the bytes as they are, and nothing can be chosen of them');
+      if (hasOutputFlag(inv.flags)) throw badArgs('--raw prints the bytes as they are, and nothing can be chosen of them');
       return raw(inv, request);
     }
     let sink: RangeSink | undefined;
     let count = 0;
     for await (const { head, kvs } of parts(inv, request)) {
-      sink ??= await open(inv, head, chosen);
+      sink ??= await open(inv, head);
       sink.pairs(kvs);
       count = head.count;
     }

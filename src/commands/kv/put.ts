@@ -11,6 +11,7 @@ import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import type { Flags } from '../cli/flags.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { stderr, stdin } from '../process/output.ts';
+import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { parsed, parseInt64 } from '../text/go-numbers.ts';
 import { toBytes } from '../text/quote.ts';
@@ -128,6 +129,7 @@ export const put: CommandSpec = {
     { name: 'lease', type: 'string', default: '0', value: 'ID', usage: 'lease to attach the key to (hexadecimal)', complete: 'leases' },
     { name: 'prev-kv', type: 'bool', usage: 'print the pair as it was before' },
     { name: 'ttl', type: 'seconds', value: 'TIME', usage: 'remove the key after this time, such as 30s or 5m', tsetcdOnly: true },
+    ...outputFlags,
   ],
   complete: ['keys'],
   async run(inv) {

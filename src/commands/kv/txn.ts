@@ -3,6 +3,7 @@ import { KV } from '../../api/gen/methods.ts';
 import type { Init } from '../../api/proto-io.ts';
 import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
 import type { Invocation } from '../cli/invocation.ts';
+import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgs } from '../process/exit.ts';
 import { stdin, stdout } from '../process/output.ts';
@@ -46,7 +47,7 @@ export const txn: CommandSpec = {
     },
     { command: 'txn --interactive', about: 'the same with prompts' },
   ],
-  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...guardFlags],
+  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...guardFlags, ...outputFlags],
   async run(inv) {
     if (inv.args.length > 0) throw badArgs('txn command does not accept argument');
     const request = await readRequest(inv);

@@ -14,7 +14,7 @@ import { byteLines } from '../text/lines.ts';
 import { fromBytes, printable, quote, toBytes } from '../text/quote.ts';
 import { splitLine, trimLine } from '../cli/words.ts';
 import type { Printer } from '../printers/printer.ts';
-import { chosenOutput, outputFlags } from './chosen-output.ts';
+import { outputFlags } from '../cli/output-flags.ts';
 import { timeText, WrittenAsker } from './known-times.ts';
 import { interactiveWatchLine, watchLine, watchRange, type WatchLine } from './watch-request.ts';
 
@@ -163,9 +163,8 @@ function namesOf(env: NodeJS.ProcessEnv): { readonly key: string; readonly range
 
 /** Reads commands from standard input while watches are running. */
 async function interactive(inv: Invocation, env: NodeJS.ProcessEnv): Promise<number> {
-  const chosen = await chosenOutput(inv);
   const watches = await watchesOf(inv);
-  const printer = chosen ?? (await inv.printer());
+  const printer = await inv.printer();
   let failed: ((error: unknown) => void) | undefined;
   const failure = new Promise<never>((_, reject) => (failed = reject));
   failure.catch(() => undefined);
@@ -258,9 +257,8 @@ export const watch: CommandSpec = {
     watchRange(inv.flags, line.args);
     if (inv.showsHints && line.args.length === 1 && (inv.flags.bool('prefix') ? /\*$/ : /[/*]$/).test(line.args[0] ?? ''))
       stderr('hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n');
-    const chosen = await chosenOutput(inv);
     const watches = await watchesOf(inv);
-    const printer = chosen ?? (await inv.printer());
+    const printer = await inv.printer();
     const times = inv.flags.has('times') && inv.flags.bool('times');
     if (times && printer.format !== 'simple') throw badArgs('--times is only for `--write-out=simple`');
     const asker = times ? new WrittenAsker(inv) : undefined;

@@ -3,6 +3,8 @@
  * cells aligned to the right.
  */
 import Table from 'cli-table3';
+import { escapesControls } from '../process/output.ts';
+import { terminalText } from '../text/quote.ts';
 
 export interface BoxStyle {
   /** Side that cells keep to. */
@@ -35,12 +37,14 @@ export function fittedBox(header: readonly string[], rows: readonly (readonly st
 }
 
 export function box(header: readonly string[], rows: readonly (readonly string[])[], style: BoxStyle = { align: 'right' }): string {
+  // Escape before the widths are measured.
+  const shown = escapesControls(1) ? terminalText : (cell: string): string => cell;
   const table = new Table({
-    head: header.map((h) => ({ content: style.capitals === false ? h : h.toUpperCase(), hAlign: 'center' })) as unknown as string[],
+    head: header.map((h) => ({ content: shown(style.capitals === false ? h : h.toUpperCase()), hAlign: 'center' })) as unknown as string[],
     colAligns: header.map(() => style.align),
     style: { head: [], border: [], compact: true, 'padding-left': 1, 'padding-right': 1 },
   });
   // As in etcd's tables, spaces at the ends of cells are removed.
-  for (const row of rows) table.push(row.map((c) => (style.align === 'right' ? c.trim() : c)));
+  for (const row of rows) table.push(row.map((c) => shown(style.align === 'right' ? c.trim() : c)));
   return `${table.toString()}\n`;
 }

@@ -4,9 +4,8 @@
  * precedes everything that a spreadsheet would treat as a formula.
  */
 import { isUtf8 } from 'node:buffer';
-import { utf8, utf8Text } from '../../base/bytes.ts';
+import { utf8Text } from '../../base/bytes.ts';
 import { Collected } from '../process/output.ts';
-import { forTerminal } from '../text/quote.ts';
 import { type Cell, usualColumns, valueCells } from './columns.ts';
 import { atOnce, type Format, type RangeSink } from './kinds.ts';
 import { type DrawRows, lists } from './lists.ts';
@@ -29,11 +28,7 @@ export function csvCell(cell: Cell): string {
 }
 
 export function csvFormat(options: PrintOptions): Format {
-  const terminal = process.stdout.isTTY === true;
-  const write = (out: Collected, cells: readonly Cell[]): void => {
-    const line = utf8(`${cells.map(csvCell).join(',')}\n`);
-    out.bytes(terminal ? forTerminal(line) : line);
-  };
+  const write = (out: Collected, cells: readonly Cell[]): void => out.text(`${cells.map(csvCell).join(',')}\n`);
   const columns = options.pairColumns ?? usualColumns;
   const names = columns.map(({ name }) => name);
   const shown = valueCells(options.decode);
@@ -52,14 +47,14 @@ export function csvFormat(options: PrintOptions): Format {
       end: () => out.flush(),
     };
   };
-  const list: DrawRows = (header, rows) => {
+  const list: DrawRows = (header, rows, isContinued = false) => {
     const out = new Collected();
-    for (const row of [header, ...rows]) write(out, row);
+    for (const row of isContinued ? rows : [header, ...rows]) write(out, row);
     out.flush();
   };
   let begun = false;
   return {
-    ...lists(list, { exact: true }),
+    ...lists(list, { ...options, exact: true }),
     timeToLive: ({ response: r }) => {
       const lease = [hex16(r.ID), String(r.grantedTTL), String(r.TTL)];
       list(['lease', 'granted', 'remaining', 'key'], r.keys.length === 0 ? [[...lease, '']] : r.keys.map((key) => [...lease, key]));

@@ -1,4 +1,5 @@
 /** Replaces values by their decoded form, for formats that print bytes. */
+import type { DeleteRangeResponse, PutResponse, RangeResponse, ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import type { Event, KeyValue } from '../../api/gen/mvccpb.ts';
 import type { Decoded } from '../../decode/values.ts';
 import type { Format } from './kinds.ts';
@@ -10,14 +11,28 @@ export function lineOf(decoded: Decoded): string {
   return decoded.form === 'text' || decoded.form === 'yaml' ? decoded.text() : decoded.json();
 }
 
-export function withDecoded({ get, range, watch }: Format, show: Show, textOf: (decoded: Decoded) => string): Format {
+export function withDecoded(format: Format, show: Show, textOf: (decoded: Decoded) => string): Format {
   const pair = (kv: KeyValue): KeyValue => {
     const decoded = show(kv.value);
     return decoded === undefined ? kv : { ...kv, value: Buffer.from(textOf(decoded), 'utf8') };
   };
   const event = (e: Event): Event => ({ ...e, kv: e.kv && pair(e.kv), prevKv: e.prevKv && pair(e.prevKv) });
+  const { del, get, put, range, txn, watch } = format;
+  const putAnswer = (r: PutResponse): PutResponse => ({ ...r, prevKv: r.prevKv && pair(r.prevKv) });
+  const getAnswer = (r: RangeResponse): RangeResponse => ({ ...r, kvs: r.kvs.map(pair) });
+  const delAnswer = (r: DeleteRangeResponse): DeleteRangeResponse => ({ ...r, prevKvs: r.prevKvs.map(pair) });
+  const answer = (op: ResponseOp): ResponseOp => ({
+    ...op,
+    responsePut: op.responsePut && putAnswer(op.responsePut),
+    responseRange: op.responseRange && getAnswer(op.responseRange),
+    responseDeleteRange: op.responseDeleteRange && delAnswer(op.responseDeleteRange),
+  });
   return {
-    ...(get && { get: (r) => get({ ...r, kvs: r.kvs.map(pair) }) }),
+    ...format,
+    ...(put && { put: (r) => put(putAnswer(r)) }),
+    ...(del && { del: (r) => del(delAnswer(r)) }),
+    ...(txn && { txn: (r) => txn({ ...r, responses: r.responses.map(answer) }) }),
+    ...(get && { get: (r) => get(getAnswer(r)) }),
     ...(watch && { watch: (r) => watch({ ...r, events: r.events.map(event) }) }),
     ...(range && {
       range: (head) => {

@@ -105,6 +105,7 @@ export function jsonTexts(style: JsonStyle, write: (json: string) => void): Form
       write(message(typeName, m));
   const told = (r: Told): void => write(messageJson(r.typeName, r.message, style));
   return {
+    document: write,
     put: show('PutResponse'),
     get: show('RangeResponse'),
     del: show('DeleteRangeResponse'),

@@ -78,6 +78,10 @@ export interface Kinds {
   userGet: { readonly user: string; readonly response: AuthUserGetResponse };
   userList: AuthUserListResponse;
   authStatus: AuthStatusResponse;
+  /** A JSON text that a command has built, for the formats that are based on JSON. */
+  document: string;
+  /** A table that a command has built, or its next part, for the formats that have columns. */
+  rows: { readonly header: readonly string[]; readonly rows: readonly (readonly (Uint8Array | string)[])[]; readonly isContinued: boolean };
 }
 export type Kind = keyof Kinds;
 

@@ -9,7 +9,7 @@ import { box } from './box.ts';
 import { type Cell, usualColumns, valueCells } from './columns.ts';
 import { jsonTexts, messageJson, styleOf } from './json.ts';
 import { hex16 } from './simple.ts';
-import { lists } from './lists.ts';
+import { type DrawRows, lists } from './lists.ts';
 import { tableFormat } from './table.ts';
 import { atOnce, type Format, type RangeSink } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
@@ -64,7 +64,7 @@ export function gridFormat(options: PrintOptions): Format {
     };
   };
   return {
-    ...lists(grid, { exact: false }),
+    ...lists(grid, { ...options, exact: false }),
     ...tableFormat(options),
     range,
     get: atOnce(range),
@@ -91,7 +91,8 @@ export function columnLinesFormat({ pairColumns = usualColumns, decode }: PrintO
   };
   const watch: Format['watch'] = ({ events }) =>
     stdout(events.map(({ type, kv }) => (kv === undefined ? '' : line(kv, type === 1 ? 'DELETE\t' : 'PUT\t'))).join(''));
-  return { range, get: atOnce(range), watch };
+  const draw: DrawRows = (_header, rows) => stdout(rows.map((row) => `${row.map(cellText).join('\t')}\n`).join(''));
+  return { ...lists(draw, { decode, pairColumns, exact: true }), range, get: atOnce(range), watch };
 }
 
 export function jsonLinesFormat(options: PrintOptions): Format {

@@ -27,6 +27,7 @@ export interface PrintOptions {
 export interface Printer {
   readonly format: string;
   readonly options: PrintOptions;
+  supports(kind: Kind): boolean;
   /** @throws CommandError when the format does not support this kind of answer */
   print<K extends Kind>(kind: K, value: Kinds[K]): void;
   /** Like `print` for a `get`, with pairs that arrive in parts. @throws CommandError */
@@ -87,6 +88,7 @@ export async function makePrinter(format: string, options: PrintOptions, own: bo
   return {
     format,
     options,
+    supports: (kind) => table[kind] !== undefined,
     print(kind, value) {
       const show = (table as Shows)[kind];
       if (show === undefined) throw refused();

@@ -3,11 +3,9 @@
  * `-w json --utf8`.
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { utf8 } from '../../base/bytes.ts';
 import { jsonOf, parseJson, type Tree } from '../../decode/json-text.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { Collected } from '../process/output.ts';
-import { forTerminal } from '../text/quote.ts';
 import { jsonTexts, messageJson, styleOf } from './json.ts';
 import { atOnce, type Format, type RangeHead, type RangeSink } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
@@ -63,10 +61,9 @@ export function compareTrees(a: Tree, operator: string, b: Tree): boolean {
 export function renderedFormat(options: PrintOptions, rendering: Rendering): Format {
   const style = { ...styleOf(options), utf8: true };
   const terminal = process.stdout.isTTY === true;
-  const write = (out: Collected, text: string): void => out.bytes(terminal ? forTerminal(utf8(text)) : utf8(text));
   const finish = (out: Collected, text: string): void => {
     // As in kubectl, only the expression adds line ends. On a terminal, add one for the prompt.
-    write(out, terminal && !text.endsWith('\n') ? `${text}\n` : text);
+    out.text(terminal && !text.endsWith('\n') ? `${text}\n` : text);
     out.flush();
   };
   const texts = jsonTexts(style, (json) => finish(new Collected(), rendering.whole(parseJson(json))));
@@ -93,7 +90,7 @@ export function renderedFormat(options: PrintOptions, rendering: Rendering): For
     if (pairs === undefined) return held(head);
     const out = new Collected();
     const answer = parseJson(messageJson('etcdserverpb.RangeResponse', { ...head, kvs: [] }, style));
-    write(out, pairs.before(answer));
+    out.text(pairs.before(answer));
     let between = '';
     let last = '';
     return {
@@ -101,7 +98,7 @@ export function renderedFormat(options: PrintOptions, rendering: Rendering): For
         for (const kv of kvs) {
           const text = pairs.pair(parseJson(messageJson('mvccpb.KeyValue', kv, style)), answer);
           if (text === undefined) continue;
-          write(out, between + text);
+          out.text(between + text);
           ({ between } = pairs);
           last = text === '' ? last : text;
         }

@@ -29,6 +29,7 @@ export function alarmText(a: AlarmMember): string {
 }
 
 export function simpleFormat(options: PrintOptions): Format {
+  // Keys and values are escaped under etcd's names too, where other output is not.
   const terminal = process.stdout.isTTY === true;
   const shown = (b: Uint8Array): Uint8Array => (options.hex ? Buffer.from(hexText(b), 'latin1') : terminal ? forTerminal(b) : b);
   const pair = (out: Collected, kv: KeyValue, valueOnly: boolean): void => {

@@ -1,10 +1,14 @@
 /**
  * Writes directly to standard output and standard error. Short commands need no stream objects, and
  * a slow reader simply delays them.
+ *
+ * Whoever may write one key must not control the terminal of whoever lists it. So control characters
+ * are escaped here, for all commands and formats, and only `writeControls` can send any.
  */
 import { read, readSync, write, writeSync } from 'node:fs';
+import { isatty } from 'node:tty';
 import { markedEncoding } from '../../base/file-text.ts';
-import { fromBytes } from '../text/quote.ts';
+import { forTerminal, fromBytes } from '../text/quote.ts';
 import { CommandError, ExitCode } from './exit.ts';
 import { ioText } from './io-text.ts';
 
@@ -34,8 +38,28 @@ function writeAll(fd: number, bytes: Uint8Array): void {
   }
 }
 
-export function stdout(data: string | Uint8Array): void {
+let isEscaping = true;
+
+/** Turned off under etcd's names, whose output is the same as etcd's everywhere. */
+export function setEscaping(on: boolean): void {
+  isEscaping = on;
+}
+
+/** Whether control characters are shown as text on standard output (1) or standard error (2). */
+export const escapesControls = (fd: 1 | 2): boolean => isEscaping && isatty(fd);
+
+function bytesFor(fd: 1 | 2, data: string | Uint8Array): Uint8Array {
   const bytes = typeof data === 'string' ? Buffer.from(data, 'utf8') : data;
+  return escapesControls(fd) ? forTerminal(bytes) : bytes;
+}
+
+/** Writes the program's own control sequences. Any data in the text must be `terminalText`. */
+export function writeControls(fd: 1 | 2, text: string): void {
+  writeAll(fd, Buffer.from(text, 'utf8'));
+}
+
+export function stdout(data: string | Uint8Array): void {
+  const bytes = bytesFor(1, data);
   if (later === undefined) writeAll(1, bytes);
   else later.write(bytes);
 }
@@ -140,7 +164,7 @@ export async function outputDone(): Promise<void> {
 }
 
 export function stderr(data: string | Uint8Array): void {
-  writeAll(2, typeof data === 'string' ? Buffer.from(data, 'utf8') : data);
+  writeAll(2, bytesFor(2, data));
 }
 
 /** Collects small writes to standard output, for lists. */

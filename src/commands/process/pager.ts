@@ -1,5 +1,6 @@
 /** Shows long tables in a pager, if standard output is a terminal. */
 import { isatty } from 'node:tty';
+import { terminalText } from '../text/quote.ts';
 import { stdout } from './output.ts';
 
 export interface PagerChoice {
@@ -23,7 +24,7 @@ export function page(text: string, pager: string | undefined, env: NodeJS.Proces
   // The same options for less as in git: keep the text on the screen afterwards, and cut long
   // lines.
   const { status, error } = spawnSync('/bin/sh', ['-c', pager], {
-    input: text,
+    input: terminalText(text),
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { LESS: 'FRSX', LV: '-c', ...env },
   });

@@ -42,6 +42,7 @@ import { BackendFormatError } from '../../store/revlog/log-backend.ts';
 import { WalError } from '../../server/wal/errors.ts';
 import { headerTraceLine, setHeaderTrace, wantsHeaderTrace } from '../../wire/header-trace.ts';
 import { extendStart, listenText, notifyInit, takenText } from '../process/daemon.ts';
+import { terminalText } from '../text/quote.ts';
 import { JoinError } from './join-error.ts';
 import { readableSink, readyText, summaryText } from './terminal-log.ts';
 
@@ -432,7 +433,7 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     log.warn('do not reuse discovery token; generate a new one to bootstrap a cluster');
   } else if (error instanceof JoinError) {
     log.fatal('cannot join the cluster', { error });
-    if (isatty(2)) process.stderr.write(`\nCannot join the cluster: ${error.message}\n`);
+    if (isatty(2)) process.stderr.write(terminalText(`\nCannot join the cluster: ${error.message}\n`));
   }
   // etcd gives no details about invalid token options.
   else if (error instanceof TokenOptionsError)

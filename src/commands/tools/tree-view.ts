@@ -2,7 +2,7 @@ import { badArgs } from '../process/exit.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
 import { rangeParts } from '../kv/range-parts.ts';
-import { printable, toBytes } from '../text/quote.ts';
+import { fromBytes, printable, toBytes } from '../text/quote.ts';
 
 interface Node {
   readonly children: Map<string, Node>;
@@ -32,7 +32,7 @@ export const tree: CommandSpec = {
     const client = await inv.client();
     const top = empty();
     for await (const { kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...prefixRange(prefix), keysOnly: true }))
-      for (const kv of kvs) insert(top, printable(kv.key.subarray(prefix.length)));
+      for (const kv of kvs) insert(top, fromBytes(kv.key.subarray(prefix.length)));
     const lines = [`${inv.args[0] ?? '/'} (${top.keys})\n`];
     draw(top, '', 1, inv.flags.int('depth'), lines);
     inv.page(lines.join(''));
@@ -56,7 +56,7 @@ function draw(node: Node, indent: string, level: number, depth: number, lines: s
   const children = [...node.children];
   children.forEach(([name, child], i) => {
     const last = i === children.length - 1;
-    lines.push(`${indent}${last ? '└── ' : '├── '}${name}${child.children.size > 0 ? ` (${child.keys})` : ''}\n`);
+    lines.push(`${indent}${last ? '└── ' : '├── '}${printable(toBytes(name))}${child.children.size > 0 ? ` (${child.keys})` : ''}\n`);
     draw(child, `${indent}${last ? '    ' : '│   '}`, level + 1, depth, lines);
   });
 }

@@ -23,6 +23,7 @@ const apart = new Set([
   'ui',
   'shell',
   'server',
+  'dev',
   'gateway',
   'grpc-proxy',
   'make-mirror',

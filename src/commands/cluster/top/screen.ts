@@ -1,7 +1,8 @@
 /** Draws a page on the terminal again and again, and reports typed keys. */
 import { openSync } from 'node:fs';
 import { ReadStream } from 'node:tty';
-import { stdout } from '../../process/output.ts';
+import { writeControls } from '../../process/output.ts';
+import { terminalText } from '../../text/quote.ts';
 
 const escape = '\x1b[';
 /**
@@ -20,7 +21,7 @@ export class Screen {
       for (const key of data.toString('latin1')) typed(key);
     });
     this.#input.on('error', () => typed('q'));
-    stdout(begin);
+    writeControls(1, begin);
   }
 
   get rows(): number {
@@ -33,13 +34,13 @@ export class Screen {
 
   /** Writes the page at once, without clearing the screen first, to avoid flickering. */
   draw(lines: readonly string[]): void {
-    const shown = lines.slice(0, this.rows).map((line) => `${line}${escape}K`);
-    stdout(`${escape}H${shown.join('\r\n')}${escape}J`);
+    const shown = lines.slice(0, this.rows).map((line) => `${terminalText(line)}${escape}K`);
+    writeControls(1, `${escape}H${shown.join('\r\n')}${escape}J`);
   }
 
   close(): void {
     this.#input.setRawMode(false);
     this.#input.destroy();
-    stdout(end);
+    writeControls(1, end);
   }
 }

@@ -1,9 +1,9 @@
-/** Output options of `get` and `watch` besides the format. */
+/** The flags of every command that prints values: how they are decoded, and what is printed. */
+import { makePrinter, type Printer, type PrintOptions } from '../printers/printer.ts';
 import { badArgs } from '../process/exit.ts';
-import { decodeFlags, shownDecoded } from '../cli/decode-flags.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import type { FlagSpec } from '../cli/spec.ts';
-import type { Printer } from '../printers/printer.ts';
+import { decodeFlags, shownDecoded } from './decode-flags.ts';
+import type { Flags } from './flags.ts';
+import type { FlagSpec } from './spec.ts';
 
 export const outputFlags: readonly FlagSpec[] = [
   ...decodeFlags,
@@ -33,16 +33,17 @@ export const outputFlags: readonly FlagSpec[] = [
   },
 ];
 
-/** The command's printer with these options; undefined when none was given. @throws CommandError */
-export async function chosenOutput(inv: Invocation): Promise<Printer | undefined> {
-  if (!outputFlags.some(({ name }) => inv.flags.given(name))) return undefined;
-  const { format: written, options } = await inv.printer();
-  const [rendering, another] = ['jsonpath', 'template'].filter((name) => inv.flags.given(name));
+/** Whether the command has the output flags, and one was given. */
+export const hasOutputFlag = (flags: Flags): boolean => flags.has('columns') && outputFlags.some(({ name }) => flags.given(name));
+
+/** The printer for `--write-out` and the output flags. @throws CommandError */
+export async function choosePrinter(flags: Flags, options: PrintOptions): Promise<Printer> {
+  if (!hasOutputFlag(flags)) return makePrinter(flags.string('write-out'), options, flags.has('utf8'));
+  const [rendering, another] = ['jsonpath', 'template'].filter((name) => flags.given(name));
   if (another !== undefined) throw badArgs('--jsonpath and --template cannot be given together');
-  const format = rendering === undefined ? written : `${rendering}=${inv.flags.string(rendering)}`;
-  const { makePrinter } = await import('../printers/printer.ts');
-  const columns = inv.flags.strings('columns');
+  const format = rendering === undefined ? flags.string('write-out') : `${rendering}=${flags.string(rendering)}`;
+  const columns = flags.strings('columns');
   const pairColumns = columns.length === 0 ? undefined : (await import('../printers/columns.ts')).columnsOf(columns);
-  const decode = await shownDecoded(inv.flags);
+  const decode = await shownDecoded(flags);
   return makePrinter(format, { ...options, decode, pairColumns, utf8: options.utf8 || decode !== undefined }, true);
 }

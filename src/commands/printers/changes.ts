@@ -1,0 +1,50 @@
+/** Prints the changes that `history` and `diff` find, in the formats that all commands share. */
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+import { type Cell, usualColumns, valueCells } from './columns.ts';
+import { type JsonStyle, styleOf } from './json.ts';
+import type { Printer } from './printer.ts';
+
+/** Rows that are printed as one table, since all are needed for the widths of its columns. */
+const rowsAtOnce = 1000;
+
+export interface Change {
+  /** The change as one line of JSON. */
+  json(): string;
+  /** Its rows in a table: the cells of `titles`, followed by the columns of a pair. */
+  readonly rows: readonly { readonly cells: readonly string[]; readonly kv: KeyValue }[];
+}
+
+export interface ChangeSink {
+  add(change: Change): void;
+  end(): void;
+}
+
+/** Whether the command prints its own text for people, since no format or columns were chosen. */
+export const isPlain = ({ format, options }: Printer): boolean => format === 'simple' && options.pairColumns === undefined;
+
+/** The style of a change's JSON. Expressions always work on text, as they do for `get`. */
+export const jsonStyleOf = ({ format, options }: Printer): JsonStyle => styleOf({ ...options, utf8: options.utf8 || format.includes('=') });
+
+/** @throws CommandError if the format cannot show changes */
+export function changeSink(printer: Printer, titles: readonly string[]): ChangeSink {
+  const { format, options } = printer;
+  if (printer.supports('document')) return { add: (change) => printer.print('document', change.json()), end: () => undefined };
+  if (!printer.supports('rows')) throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+  const columns = options.pairColumns ?? usualColumns;
+  const header = [...titles, ...columns.map(({ name, title }) => (format === 'csv' ? name : title))];
+  const shown = valueCells(options.decode);
+  const rows: Cell[][] = [];
+  let isContinued = false;
+  const flush = (): void => {
+    if (rows.length > 0 || !isContinued) printer.print('rows', { header, rows: rows.splice(0), isContinued });
+    isContinued = true;
+  };
+  return {
+    add(change) {
+      for (const { cells, kv } of change.rows) rows.push([...cells, ...columns.map(({ cell }) => cell(kv, shown))]);
+      if (rows.length >= rowsAtOnce) flush();
+    },
+    end: flush,
+  };
+}
