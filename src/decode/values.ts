@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { DecodeError } from '../api/proto-io.ts';
 import { utf8Text } from '../base/bytes.ts';
 import { decodeCbor, isCbor } from './cbor.ts';
-import { compactJson, indentedJson } from './json-layout.ts';
+import { blankEnd, closes, compactJson, indentedJson, opens, tokenEnd } from './json-layout.ts';
 import { checkJson, jsonOf } from './json-text.ts';
 import { decodeKubernetes, type Encryption, isKubernetes, parseEncryption } from './kubernetes.ts';
 import { decodeMsgpack } from './msgpack.ts';
@@ -60,8 +60,21 @@ export function decoderOf(form: Form, proto?: ProtoSource): Decode {
   }
 }
 
+/** Deepest nesting of a decoded value. The output formats recurse, and add levels of their own. */
+const depthMax = 400;
+
+/** Returns a JSON text unchanged. @throws DecodeError if it nests too deep to be printed */
+function shallow(json: string): string {
+  let depth = 0;
+  for (let at = blankEnd(json, 0); at < json.length; at = blankEnd(json, tokenEnd(json, at))) {
+    if (closes(json.charCodeAt(at))) depth--;
+    else if (opens(json.charCodeAt(at)) && ++depth > depthMax) throw new DecodeError('the value nests too deep');
+  }
+  return json;
+}
+
 function structure(form: Decoded['form'], content: unknown): Decoded {
-  const line = jsonOf(content);
+  const line = shallow(jsonOf(content));
   return { form, json: () => line, text: () => yamlOf(content).trimEnd() };
 }
 
@@ -118,12 +131,13 @@ function text(value: Uint8Array): Decoded {
 function json(value: Uint8Array): Decoded {
   const all = textOf(value);
   checkJson(all);
+  shallow(all);
   return { form: 'json', json: () => compactJson(all), text: () => indentedJson(all) };
 }
 
 function yaml(value: Uint8Array): Decoded {
   const all = textOf(value);
-  const content = jsonOf(parseYaml(all));
+  const content = shallow(jsonOf(parseYaml(all)));
   return { form: 'yaml', json: () => content, text: () => all };
 }
 

@@ -23,6 +23,7 @@ export class YamlConverter {
   /** @throws DecodeError */
   convert(doc: Document): unknown {
     const [error] = doc.errors;
+    if (error?.code === 'RESOURCE_EXHAUSTION') throw this.#invalid('it nests too deep', { range: error.pos });
     if (error !== undefined) throw this.#invalid(error.message.split('\n', 1)[0] ?? '', { range: error.pos });
     this.#anchors.clear();
     return this.#content(doc.contents, 0);

@@ -11,11 +11,21 @@ import { fromBytes } from '../text/quote.ts';
  * A quoted text, or a word that does not begin with a quote and, if possible, does not end with
  * one: single quotes without a partner are dropped.
  */
-const words = /"(?:[^"\\]|\\[^\n])*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*[^'"\t\n\f\r ]?/gu;
+const words = /"[^"\\]*(?:\\[^\n][^"\\]*)*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*[^'"\t\n\f\r ]?/gu;
+
+/** @throws CommandError for a word with millions of escapes, which exhausts the pattern's stack */
+function matchWords(line: string): RegExpExecArray[] {
+  try {
+    return [...line.matchAll(words)];
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw new CommandError(ExitCode.InvalidInput, 'the line is too long: write large values with `put --file` or `import`');
+  }
+}
 
 /** Splits a line of txn or watch. @throws CommandError for an unknown escape */
 export function splitLine(line: string): string[] {
-  return (line.match(words) ?? []).map((word) => {
+  return matchWords(line).map(([word]) => {
     if (word.startsWith("'")) return word.slice(1, -1);
     if (!word.startsWith('"')) return word;
     return parsed(
@@ -27,7 +37,7 @@ export function splitLine(line: string): string[] {
 
 /** The index at which each word of `splitLine` begins. */
 export function wordStarts(line: string): number[] {
-  return Array.from(line.matchAll(words), (match) => match.index);
+  return matchWords(line).map((match) => match.index);
 }
 
 /** The index of the first quote without a partner, which `splitLine` would drop; -1 if there is none. */
@@ -61,11 +71,12 @@ export function unquote(word: string): string {
   const parts: Buffer[] = [];
   const body = word.slice(1, -1);
   for (let i = 0; i < body.length;) {
-    const char = String.fromCodePoint(body.codePointAt(i) ?? 0);
-    if (char === '"' || char === '\n') bad();
-    if (char !== '\\') {
-      parts.push(Buffer.from(char, 'utf8'));
-      i += char.length;
+    if (body.charAt(i) !== '\\') {
+      const end = body.indexOf('\\', i);
+      const text = body.slice(i, end < 0 ? body.length : end);
+      if (/["\n]/.test(text)) bad();
+      parts.push(Buffer.from(text, 'utf8'));
+      i += text.length;
       continue;
     }
     const next = body.charAt(i + 1);

@@ -126,7 +126,7 @@ export function yamlTrees(text: string, file: string, line = 1): Tree[] {
     const [wrong] = doc.errors;
     if (wrong !== undefined) {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
-      const [what = ''] = wrong.message.split('\n');
+      const [what = ''] = wrong.code === 'RESOURCE_EXHAUSTION' ? ['it nests too deep'] : wrong.message.split('\n');
       throw invalidInput(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
     }
     return reader.document(doc.contents);

@@ -1,4 +1,5 @@
 /** Keys and ranges in the arguments and flags of get, del and watch. */
+import { isatty } from 'node:tty';
 import { prefixEnd } from '../../base/bytes.ts';
 import { badArgs } from '../process/exit.ts';
 import type { Flags } from '../cli/flags.ts';
@@ -43,7 +44,8 @@ export function prefixRange(prefix: Uint8Array): KeyRange {
 
 /**
  * etcdctl silently ignores the words after the second argument of `put` and `get`, which usually are
- * the rest of an unquoted value. They are an error in `shell` and a warning elsewhere.
+ * the rest of an unquoted value. They are an error in `shell` and elsewhere a warning on a
+ * terminal; the output of scripts stays that of etcdctl.
  * @throws CommandError
  */
 export function reportExtraWords(inv: Invocation, words: readonly string[]): void {
@@ -51,8 +53,8 @@ export function reportExtraWords(inv: Invocation, words: readonly string[]): voi
   if (first === undefined || !inv.isTsetcd) return;
   const what = `${quote(first)}${words.length > 1 ? ` and ${words.length - 1} more` : ''}`;
   const advice = 'put a key or a value that contains spaces in quotes';
-  if (inv.program.shell === undefined) stderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
-  else if (!first.startsWith('#')) throw badArgs(`unexpected argument ${what}: ${advice}`);
+  if (inv.program.shell !== undefined && !first.startsWith('#')) throw badArgs(`unexpected argument ${what}: ${advice}`);
+  if (inv.program.shell === undefined && isatty(2)) stderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
 }
 
 /** Gives a person a hint if the command matched no key for a likely reason. */

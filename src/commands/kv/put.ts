@@ -112,7 +112,7 @@ export const put: CommandSpec = {
   summary: 'Write one key',
   about: [
     'Writes a value under a key, as one new revision of the store. Without a value argument the value is read from standard input.',
-    'Put a value with spaces in quotes. Further arguments are ignored with a warning; in `shell` they are an error.',
+    'Put a value with spaces in quotes. Further arguments are ignored, with a warning on a terminal; in `shell` they are an error.',
     'A value that begins with a dash looks like a flag: put `--` before it, as in `put key -- -1`.',
   ],
   examples: [

@@ -50,7 +50,7 @@ function takeQuoted(text: string): { readonly value: string; readonly rest: stri
   const trimmed = text.replace(leadingSpace, '');
   const raw = /^`[^`]*`/.exec(trimmed)?.[0];
   if (raw !== undefined) return { value: raw.slice(1, -1), rest: trimmed.slice(raw.length) };
-  const quoted = /^"(?:\\.|[^"\\])*"/s.exec(trimmed)?.[0];
+  const quoted = /^"[^"\\]*(?:\\.[^"\\]*)*"/s.exec(trimmed)?.[0];
   if (quoted === undefined) return undefined;
   try {
     return { value: unquote(quoted), rest: trimmed.slice(quoted.length) };

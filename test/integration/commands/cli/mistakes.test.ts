@@ -24,9 +24,13 @@ describe('extra words', () => {
     [['put', 'words', 'a', 'b'], undefined],
     [['get', 'words', 'a', 'b'], undefined],
     [['txn'], '\nput words a b\n\n\n'],
-  ])('of %j get a warning, except as etcdctl', async (words, stdin) => {
-    expect(await desk.run(words, { stdin })).toMatchObject({ code: 0, stderr: expect.stringMatching(/^Warning: .*"b"/) as string });
-    expect(await desk.run(words, { stdin, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
+  ])('of %j get a warning on a terminal, except as etcdctl', async (words, stdin) => {
+    expect(await desk.run(words, { stdin, terminal: true })).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/^Warning: .*"b"/) as string,
+    });
+    expect(await desk.run(words, { stdin })).toMatchObject({ code: 0, stderr: '' });
+    expect(await desk.run(words, { stdin, terminal: true, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
   });
 
   it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])('are an error in shell: %j', async (stdin) => {

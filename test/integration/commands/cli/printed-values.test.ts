@@ -55,6 +55,14 @@ describe('a command that prints values', () => {
     }
   });
 
+  it('shows one that nests too deep as it is', async () => {
+    for (const depth of [399, 499, 50_000]) {
+      await desk.put({ deep: '['.repeat(depth) + ']'.repeat(depth) });
+      for (const format of ['yaml', 'jsonpath={.kvs[0].key}'])
+        expect(await desk.ok(['get', 'deep', '--decode=auto', '-w', format])).toContain('deep');
+    }
+  });
+
   it('does not take two encrypted values of one size for equal', async () => {
     await desk.put({ 'a/secret': 'k8s:enc:aescbc:v1:key1:one', 'b/secret': 'k8s:enc:aescbc:v1:key1:two' });
     expect((await desk.run(['diff', 'a/', 'b/', '--decode=auto'])).code).toBe(1);

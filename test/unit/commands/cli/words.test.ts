@@ -27,3 +27,7 @@ describe('a line', () => {
 it('a condition may have any blank between its parts', () => {
   expect(parseCompare('mod("k")\u00a0> "2"')).toMatchObject({ modRevision: 2 });
 });
+
+it('a very long line takes linear time, and no stack', () => {
+  expect(splitLine(trimLine(`put a "${'x'.repeat(10_000_000)}"${' '.repeat(1_000_000)}b`))).toHaveLength(4);
+});
