@@ -558,7 +558,7 @@ describe('rollback and undelete', () => {
     const then = await desk.put({ other: '1', same: '2' });
     for (const key of ['expired', 'leased', 'other', 'same']) await client.put(key, '2', { lease: faulty.ID });
     await client.revokeLease(expired.ID);
-    await desk.ok(['rollback', '', `--to=${then}`]);
+    expect(await desk.run(['rollback', '', `--to=${then}`])).toMatchObject({ code: 0, stderr: expect.stringContaining('1 key') as string });
     expect((await client.list('')).map(({ key, value, lease }) => [String(key), String(value), lease])).toEqual([
       ['expired', '1', faulty.ID],
       ['leased', '1', own.ID],
@@ -574,7 +574,8 @@ describe('rollback and undelete', () => {
     const { header } = await client.put(keyOf(before), '', { lease: before });
     await client.delete(keyOf(before));
     await client.put(keyOf(since), '', { lease: since });
-    await desk.ok(['rollback', 'locks/', `--to=${header.revision}`]);
+    const ran = await desk.run(['rollback', 'locks/', `--to=${header.revision}`]);
+    expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('2 keys') as string });
     expect(await desk.fails(['undelete', keyOf(before)])).toMatchObject({ code: 1 });
     expect(await desk.pairs('locks/')).toEqual({ [keyOf(since)]: '' });
   });
