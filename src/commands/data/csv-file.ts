@@ -45,6 +45,10 @@ function titlesOf({ text }: Line, separator: string): string[] {
 
 const areTitles = (key: string, value: string): boolean => keyTitle.test(key.trim()) && valueTitle.test(value.trim());
 
+/** Whether the first row of a table without known titles may be other titles, or a line of text. */
+const mayBeHeading = ([key = '', value = '']: readonly string[]): boolean =>
+  valueTitle.test(value) || /^([Kk]ey|KEY|Name|Setting|Parameter|Property|Variable)$/.test(key) || (value === '' && key.includes(' '));
+
 /** Whether a line has the column titles `key` and `value`. */
 export const hasTitles = (line: Line): boolean => titledShape(line) !== undefined;
 
@@ -92,7 +96,7 @@ export function csvShape(name: string, lines: readonly Line[]): CsvShape {
   }
   const [first = { text: '', number: 1, at: 0 }] = rows;
   const [separator, another] = candidates.filter((candidate) => titlesOf(first, candidate).length === 2);
-  if (separator === undefined || another !== undefined || valueTitle.test(titlesOf(first, separator)[1] ?? ''))
+  if (separator === undefined || another !== undefined || mayBeHeading(titlesOf(first, separator)))
     throw invalidInput(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
   return twoColumns(separator, first.number - 1);
 }

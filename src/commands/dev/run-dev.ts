@@ -15,7 +15,6 @@ import { choosePorts } from './ports.ts';
 /** How long the cluster may take to serve, and the pause between health checks, ms. */
 const readyMsMax = 120_000;
 const checkPauseMs = 50;
-const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 export interface DevOptions {
   readonly members: number;
@@ -195,6 +194,12 @@ function makeDirectory(dir: string | undefined): string {
 /** Resolves with the exit status of a process that the signal ended. @throws CommandError */
 export async function runDev(options: DevOptions): Promise<number> {
   const ports = await choosePorts(2 * options.members + (options.proxy ? 1 : 0), { first: options.port, isFixed: options.isPortFixed });
+  // Under `nohup`, the program's loader already ignores SIGHUP.
+  const stopSignals: readonly NodeJS.Signals[] = [
+    'SIGINT',
+    'SIGTERM',
+    ...(process.listenerCount('SIGHUP') === 0 ? ['SIGHUP' as const] : []),
+  ];
   let onSignal: (name: NodeJS.Signals) => void = () => undefined;
   const signaled = new Promise<number>((resolve) => (onSignal = (name) => resolve(128 + constants.signals[name])));
   // The handlers stay until the end, so that a second Ctrl-C does not leave data behind.

@@ -70,6 +70,8 @@ it.each<readonly [string, string | Uint8Array, number]>([
   ['f.csv', 'key,value\na,1\n#b,2\n', 3],
   ['f.csv', 'key,value\na,1\n\ufeffkey,value\nb,2\n', 3],
   ['f.csv', 'Report,2026-05-01\nkey,value\na,1\n', 2],
+  ['f.csv', 'Key,Content\na,1\n', 1],
+  ['f.csv', 'Settings of May,\na,1\n', 1],
   ['f.csv', 'key,value,modRevision,lease\na,1,2,none\n', 2],
   ['f.csv', 'key,value,modRevision\na,base64:?,2\n', 2],
   ['f.csv', `key,value\na${','.repeat(20_000)}\n`, 2],
