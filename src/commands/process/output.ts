@@ -2,7 +2,7 @@
  * Writes directly to standard output and standard error. Short commands need no stream objects, and
  * a slow reader simply delays them.
  *
- * Whoever may write one key must not control the terminal of whoever lists it. So control characters
+ * A key must not be able to control the terminal on which it is listed. So control characters
  * are escaped here, for all commands and formats, and only `writeControls` can send any.
  */
 import { read, readSync, write, writeSync } from 'node:fs';
