@@ -6,6 +6,7 @@
 import { Code, errors, RpcError } from '../api/status.ts';
 import type { Channel } from '../wire/channel.ts';
 import { closedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
+import { type ConnectionChange, connectionChannel } from './diagnostics.ts';
 import { parseEndpoint, type Connect, type Policy } from './options.ts';
 
 /**
@@ -24,6 +25,8 @@ export interface Slot {
   restsUntil: number;
   /** When the slot last began to connect, on the monotonic clock. */
   dialledAt: number;
+  /** What was last published about its connection. */
+  reported?: ConnectionChange['state'];
 }
 
 export class Balancer {
@@ -117,6 +120,7 @@ export class Balancer {
   }
 
   failed(slot: Slot): void {
+    if (connectionChannel.hasSubscribers && !this.#closed && !slot.channel.ready) report(slot, 'disconnected');
     const now = performance.now();
     // Calls that fail at the same time count as one failure.
     if (now < slot.restsUntil) return;
@@ -126,10 +130,21 @@ export class Balancer {
 
   /** The slot's member gives no sign of life, but its connection is still open. */
   hangs(slot: Slot): void {
+    report(slot, 'disconnected');
     slot.restsUntil = performance.now() + restMsMax;
   }
 
+  /** For streams, whose success the balancer does not see. */
+  reportWhenConnected(slot: Slot): void {
+    if (!connectionChannel.hasSubscribers || slot.reported === 'connected') return;
+    slot.channel.connect().then(
+      () => report(slot, 'connected'),
+      () => undefined,
+    );
+  }
+
   succeeded(slot: Slot): void {
+    report(slot, 'connected');
     slot.failures = 0;
     slot.restsUntil = 0;
   }
@@ -140,6 +155,12 @@ export class Balancer {
     this.#slots = [];
     this.#retired.clear();
   }
+}
+
+function report(slot: Slot, state: ConnectionChange['state']): void {
+  if (slot.reported === state) return;
+  slot.reported = state;
+  connectionChannel.publish({ endpoint: slot.endpoint.text, state } satisfies ConnectionChange);
 }
 
 function firstConnected(slots: readonly Slot[], deadline: number): Promise<Slot> {

@@ -18,12 +18,14 @@ import type { Init } from '../api/proto-io.ts';
 import { prefixEnd, utf8, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import type { DeleteAnswer, GetAnswer, KeyValue, PutAnswer, TxnAnswer } from './answers.ts';
-import { Connection } from './connection.ts';
+import { Connection, sleep } from './connection.ts';
 import { callOptions, checkOptions, type Known } from './known-options.ts';
 import type { CallLayer } from './layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
 import type { ClientOptions } from './options.ts';
 import { mayBeDone } from './retry.ts';
+import type { SchemaOutput, StandardSchema } from './view/parse.ts';
+import { View, type ViewOptions } from './view/view.ts';
 import { WatchClient, type Watcher } from './watch.ts';
 
 /** Text is encoded as UTF-8. */
@@ -47,6 +49,24 @@ function valueOf(value: Bytes | undefined, options: PutOptions): Uint8Array {
   return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : bytes(value as Bytes, 'value');
 }
 
+/** @throws SyntaxError */
+function parseJson<T>({ key, value }: KeyValue): T {
+  try {
+    return JSON.parse(value.toString()) as T;
+  } catch (cause) {
+    throw new SyntaxError(`the value of ${nameOf(key)} is not valid JSON`, { cause });
+  }
+}
+
+/** @throws TypeError */
+function formatJson(key: Bytes, value: unknown): string {
+  const text = JSON.stringify(value) as string | undefined;
+  if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${nameOf(key)}: ${typeof value}`);
+  return text;
+}
+
+/** Longest pause of `update` after another writer was faster, ms. */
+const conflictPauseMsMax = 50;
 /** Longest attempt to revoke the lease of a failed put, ms. */
 const revokeMs = 1000;
 
@@ -242,6 +262,10 @@ export const op = {
         ignoreLease: o.ignoreLease,
       },
     };
+  },
+  /** Writes a value as JSON. */
+  putJson(key: Bytes, value: unknown, o: PutOptions = {}): Init<RequestOp> {
+    return op.put(key, formatJson(key, value), o);
   },
   /** Reads a key or a range; the answer is in `responses[n].responseRange`. */
   get(key: Bytes, o: GetOptions = {}): Init<RequestOp> {
@@ -441,6 +465,32 @@ export class Client {
     return new Map((await this.list(prefix, options)).map(({ key, value }) => [String(key), String(value)]));
   }
 
+  /**
+   * All keys that begin with a prefix, as a Map from the full key to its value parsed as JSON. `T` is not checked.
+   * @throws SyntaxError that names the first key whose value is not valid JSON
+   */
+  async listJson<T = unknown>(prefix: Bytes, options: Omit<GetOptions, keyof Span> = {}): Promise<Map<string, T>> {
+    return new Map((await this.list(prefix, options)).map((kv) => [String(kv.key), parseJson<T>(kv)]));
+  }
+
+  /**
+   * Reads a prefix, and keeps it current in memory until the view or the client is closed.
+   *
+   *   const config = await client.view('config/', { schema: z.number() });
+   *   config.get('config/workers'); // number | undefined
+   *
+   * @throws EtcdError if the first read fails
+   */
+  view<S extends StandardSchema<unknown>>(
+    prefix: Bytes,
+    options: Omit<ViewOptions<SchemaOutput<S>>, 'schema' | 'parse'> & { readonly schema: S },
+  ): Promise<View<SchemaOutput<S>>>;
+  /** The same with a parse function, or with values as text. */
+  view<T = string>(prefix: Bytes, options?: ViewOptions<T>): Promise<View<T>>;
+  async view<T>(prefix: Bytes, options: ViewOptions<T> = {}): Promise<View<T>> {
+    return View.open(this, spanOf(bytes(prefix, 'prefix'), { prefix: true }), options);
+  }
+
   /** Reads one key; undefined when it does not exist. */
   async getOne(key: Bytes, options: GetOptions = {}): Promise<KeyValue | undefined> {
     return (await this.get(key, options)).kvs[0];
@@ -456,13 +506,8 @@ export class Client {
    * @throws SyntaxError when the value is not JSON
    */
   async getJson<T = unknown>(key: Bytes, options: GetOptions = {}): Promise<T | undefined> {
-    const text = await this.getText(key, options);
-    if (text === undefined) return undefined;
-    try {
-      return JSON.parse(text) as T;
-    } catch (cause) {
-      throw new SyntaxError(`the value of ${nameOf(key)} is no JSON`, { cause });
-    }
+    const kv = await this.getOne(key, options);
+    return kv === undefined ? undefined : parseJson<T>(kv);
   }
 
   /**
@@ -471,9 +516,7 @@ export class Client {
    * circular objects
    */
   async putJson(key: Bytes, value: unknown, options: PutOptions = {}): Promise<PutAnswer> {
-    const text = JSON.stringify(value) as string | undefined;
-    if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${nameOf(key)}: ${typeof value}`);
-    return this.put(key, text, options);
+    return this.put(key, formatJson(key, value), options);
   }
 
   /** The value as text; undefined when the key does not exist. */
@@ -514,6 +557,28 @@ export class Client {
       // would delete the key, even one that existed before.
       if (!mayBeDone(error)) await this.revokeLease(lease, { timeoutMs: revokeMs }).catch(() => undefined);
       throw error;
+    }
+  }
+
+  /**
+   * Replaces a value by what `change` makes of it. If somebody else writes the key in between, `change` runs again with the new value, so
+   * it should have no side effects. It gets undefined for a key that does not exist. The key keeps its lease.
+   *
+   *   const count = await client.update('visits', (old = '0') => String(Number(old) + 1));
+   *
+   * @returns the value that was written
+   * @throws the error of `change`; EtcdError. A write whose outcome is unknown is not repeated.
+   */
+  async update(key: Bytes, change: (value: string | undefined) => string | Promise<string>, options: CallOptions = {}): Promise<string> {
+    checkOptions(options, callOptions, 'update');
+    if (typeof change !== 'function') throw new TypeError('update needs a function: client.update(key, (old) => …)');
+    for (let attempt = 0; ; attempt++) {
+      const old = await this.getOne(key, options);
+      const value = await change(old?.value.toString());
+      const isUnchanged = compare.modRevision(key, '=', old?.modRevision ?? 0);
+      const write = op.put(key, value, { ignoreLease: old !== undefined });
+      if ((await this.txn().if(isUnchanged).then(write).commit(options)).succeeded) return value;
+      await sleep(Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));
     }
   }
 

@@ -5,12 +5,13 @@ import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { closedStatus, timerMsMax } from '../wire/channel-options.ts';
 import { Balancer, type Slot } from './balancer.ts';
+import { areCallsTraced, callChannel, type CallTrace } from './diagnostics.ts';
 import { EtcdError, unreached, unreachedInTime } from './errors.ts';
 import { firstAnswer } from './first-answer.ts';
 import { whenItHangs } from './hanging.ts';
 import { checkOptions } from './known-options.ts';
 import type { CallLayer } from './layer.ts';
-import { knownOptions, policies, type ClientOptions } from './options.ts';
+import { knownOptions, policies, type ClientOptions, type LeaseClock } from './options.ts';
 import { attemptsMax, backoffMs, isWrite, mayRetry, mayRetryAuth } from './retry.ts';
 import { allowMany, either } from './signals.ts';
 
@@ -30,6 +31,7 @@ const unansweredMax = 3;
 const renewAgainMs = 30_000;
 /** Maximum duration of such a login, ms. */
 const renewMs = 1000;
+const authService = '/etcdserverpb.Auth/';
 
 export class Connection implements CallLayer {
   readonly #options: ClientOptions;
@@ -81,6 +83,10 @@ export class Connection implements CallLayer {
     return this.#options.receiveBytesMax !== undefined && this.#options.receiveBytesMax < 2 ** 31 - 1;
   }
 
+  get leaseClock(): LeaseClock | undefined {
+    return this.#options.leaseClock;
+  }
+
   get choosesLeader(): boolean {
     return this.#options.metadata?.['hasleader'] !== undefined;
   }
@@ -98,7 +104,13 @@ export class Connection implements CallLayer {
    * when the request was certainly not sent.
    * @throws EtcdError
    */
-  async call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+    if (!areCallsTraced()) return this.#call(method, request, options, undefined);
+    const trace: CallTrace = { method: method.path, request: method.path.startsWith(authService) ? undefined : request };
+    return callChannel.tracePromise(() => this.#call(method, request, options, trace), trace);
+  }
+
+  async #call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions, trace: CallTrace | undefined): Promise<Res> {
     if (!isText(request)) throw new EtcdError(new RpcError(noText, { unsent: true }), this.#nameOf(undefined));
     const timeoutMs = options.timeoutMs ?? this.#options.requestTimeoutMs ?? undefined;
     if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)))
@@ -116,6 +128,7 @@ export class Connection implements CallLayer {
       try {
         const picked = this.#balancer.pick(tried, deadline);
         slot = picked instanceof Promise ? await inTime(picked, deadline, options.signal) : picked;
+        if (trace !== undefined) trace.endpoint = slot.endpoint.text;
         const metadata = await this.metadata(options, deadline);
         const left = deadline - performance.now();
         if (left <= 0) throw new RpcError(errors.contextDeadlineExceeded);
@@ -123,7 +136,12 @@ export class Connection implements CallLayer {
         let response: Res;
         try {
           const elsewhere = (signal: AbortSignal): Promise<Res> =>
-            this.call(method, request, { ...options, signal, ...(left === Infinity ? {} : { timeoutMs: deadline - performance.now() }) });
+            this.#call(
+              method,
+              request,
+              { ...options, signal, ...(left === Infinity ? {} : { timeoutMs: deadline - performance.now() }) },
+              trace,
+            );
           const sent = { metadata, signal: options.signal, timeoutMs: left === Infinity ? undefined : left };
           response = await this.#ask(slot, method, request, sent, write ? undefined : elsewhere);
         } finally {
@@ -256,6 +274,7 @@ export class Connection implements CallLayer {
   async stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }> {
     const metadata = await this.metadata(options, Infinity);
     const slot = await this.#pick(undefined, Infinity);
+    this.#balancer.reportWhenConnected(slot);
     return { stream: slot.channel.stream(method, { ...options, metadata }), slot };
   }
 

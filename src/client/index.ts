@@ -107,6 +107,7 @@ export type { ClusterHealth, HealthOptions } from './who-is-there.ts';
 export { Barrier } from './recipes/barrier.ts';
 export { BarrierFullError, DoubleBarrier } from './recipes/double-barrier.ts';
 export { registerGrpcResolver, type GrpcModule } from './recipes/grpc-resolver.ts';
+export { runAsLeader, type LeaderOptions } from './recipes/leader.ts';
 export { Message } from './recipes/message.ts';
 export { runPeriodically, type PeriodicOptions, type PeriodicRun } from './recipes/periodic.ts';
 export { PriorityQueue } from './recipes/priority-queue.ts';
@@ -114,14 +115,20 @@ export { Queue } from './recipes/queue.ts';
 export { TakenItem } from './recipes/queue-items.ts';
 export { RWMutex } from './recipes/rw-mutex.ts';
 export {
+  discoverService,
   listService,
   registerService,
   watchService,
   type Registration,
   type RegistrationOptions,
+  type Service,
   type ServiceEndpoint,
 } from './recipes/services.ts';
 export { SupersededError, Topic, type SubscribeOptions } from './recipes/topic.ts';
+export type { KeyChange } from './view/contents.ts';
+export { InvalidValueError, type ParseValue, type StandardSchema } from './view/parse.ts';
+export type { View, ViewChange, ViewOptions } from './view/view.ts';
+export type { CallTrace, ConnectionChange } from './diagnostics.ts';
 export type { WatchBatch, Watcher } from './watch.ts';
 export type { CallOptions } from '../wire/channel.ts';
 export { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';

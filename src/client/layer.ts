@@ -7,6 +7,7 @@ import type { MethodDef } from '../api/gen/methods.ts';
 import type { Init } from '../api/proto-io.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import type { Slot } from './balancer.ts';
+import type { LeaseClock } from './options.ts';
 
 /** Carries the calls of a client: its connection, or a layer that changes them. */
 export interface CallLayer {
@@ -43,6 +44,8 @@ export interface CallLayer {
    * Whether the metadata of its calls says what a member does that knows no leader (`hasleader`).
    */
   readonly choosesLeader?: boolean | undefined;
+  /** The time by which leases are renewed; default: the real one. @internal */
+  readonly leaseClock?: LeaseClock | undefined;
   /** Whether `close` was called. */
   readonly closed: boolean;
   /** Ends all calls and closes the connections. */
@@ -103,6 +106,11 @@ export abstract class PassLayer implements CallLayer {
 
   get choosesLeader(): boolean | undefined {
     return this.below.choosesLeader;
+  }
+
+  /** @internal */
+  get leaseClock(): LeaseClock | undefined {
+    return this.below.leaseClock;
   }
 
   get closed(): boolean {

@@ -2,12 +2,14 @@
 import { Lease as LeaseRpc } from '../api/gen/methods.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../api/gen/etcdserverpb.ts';
 import { Code, errors, RpcError } from '../api/status.ts';
+import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { timerMsMax } from '../wire/channel-options.ts';
 import type { Slot } from './balancer.ts';
 import { sleep } from './connection.ts';
 import { EtcdError, isStaleToken, LeaseExpiredError, reasonOf, unreached } from './errors.ts';
 import type { CallLayer } from './layer.ts';
+import type { LeaseClock } from './options.ts';
 import { attemptsMax, mayRetry } from './retry.ts';
 
 /** Pause before the stream is opened again, ms. */
@@ -46,7 +48,7 @@ export class KeptLease {
   constructor(keeper: LeaseKeeper, id: bigint, ttlSeconds: number) {
     this.#keeper = keeper;
     this.id = id;
-    this.nextAt = performance.now();
+    this.nextAt = keeper.clock.mono();
     this.deadline = this.nextAt + ttlSeconds * 1000;
     this.everyMs = (ttlSeconds * 1000) / 3;
   }
@@ -56,7 +58,7 @@ export class KeptLease {
    * when the process was paused. @internal
    */
   check(): void {
-    if (performance.now() >= this.deadline) this.#keeper.expire(this);
+    if (this.#keeper.clock.mono() >= this.deadline) this.#keeper.expire(this);
   }
 
   /** Stops renewing; the lease then runs out by itself. */
@@ -79,7 +81,16 @@ interface Line {
   heardAt: number;
 }
 
+const realClock: LeaseClock = {
+  mono: () => performance.now(),
+  after(ms, fn) {
+    const handle = setTimeout(fn, Math.min(ms, timerMsMax));
+    return { cancel: () => clearTimeout(handle) };
+  },
+};
+
 export class LeaseKeeper {
+  readonly clock: LeaseClock;
   readonly #connection: CallLayer;
   readonly #leases = new Map<bigint, Set<KeptLease>>();
   /** The open streams: the one in use, and those that were silent before it was opened. */
@@ -88,13 +99,14 @@ export class LeaseKeeper {
   /** How many streams in a row were silent. */
   #silences = 0;
   #opening = false;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timer: Timer | undefined;
   /** When the timer fires, on the monotonic clock. */
   #wakesAt = Infinity;
   readonly #abort = new AbortController();
 
   constructor(connection: CallLayer) {
     this.#connection = connection;
+    this.clock = connection.leaseClock ?? realClock;
   }
 
   /**
@@ -179,7 +191,7 @@ export class LeaseKeeper {
   }
 
   #sleep(): void {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#timer = undefined;
     this.#wakesAt = Infinity;
   }
@@ -187,9 +199,9 @@ export class LeaseKeeper {
   /** Checks the leases at this time on the monotonic clock, or earlier. */
   #wakeBy(at: number): void {
     if (at >= this.#wakesAt) return;
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#wakesAt = at;
-    this.#timer = setTimeout(() => this.#tick(), Math.min(Math.max(1, at - performance.now()), timerMsMax));
+    this.#timer = this.clock.after(Math.max(1, at - this.clock.mono()), () => this.#tick());
   }
 
   /** Closes all other streams. */
@@ -209,7 +221,7 @@ export class LeaseKeeper {
   #tick(): void {
     this.#sleep();
     if (this.#leases.size === 0) return;
-    const now = performance.now();
+    const now = this.clock.mono();
     let next = Infinity;
     for (const [id, same] of this.#leases) {
       let everyMs = Infinity;
@@ -243,7 +255,7 @@ export class LeaseKeeper {
   #send(id: bigint, everyMs = Infinity): void {
     if (this.#line === undefined) return;
     const { stream, sentAt } = this.#line;
-    const now = performance.now();
+    const now = this.clock.mono();
     const sent = sentAt.get(id);
     if (sent === undefined) sentAt.set(id, [now]);
     else if (now - (sent.at(-1) ?? now) >= everyMs) sent.push(now);
@@ -271,7 +283,7 @@ export class LeaseKeeper {
         stream.cancel();
         return;
       }
-      const line = { stream, slot, sentAt: new Map<bigint, number[]>(), heardAt: performance.now() };
+      const line = { stream, slot, sentAt: new Map<bigint, number[]>(), heardAt: this.clock.mono() };
       this.#lines.add(line);
       this.#line = line;
       stream.onMessage = (m) => this.#onMessage(line, m);
@@ -291,7 +303,7 @@ export class LeaseKeeper {
   #onMessage(line: Line, m: LeaseKeepAliveResponse): void {
     this.#keepOnly(line);
     this.#silences = 0;
-    line.heardAt = performance.now();
+    line.heardAt = this.clock.mono();
     // The lease was renewed before the answer came, at the earliest when the request was sent.
     const sent = line.sentAt.get(m.ID);
     const renewedAt = sent?.shift() ?? line.heardAt;

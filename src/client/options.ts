@@ -1,5 +1,6 @@
 /** The options of a client, and the syntax of endpoints. */
 import { utf8 } from '../base/bytes.ts';
+import type { Clock } from '../base/clock.ts';
 import type { Channel } from '../wire/channel.ts';
 import type { ChannelOptions, ChannelTarget, ChannelTls, TlsMaterial } from '../wire/channel-options.ts';
 import { tlsFromFiles, type TlsFileNames } from '../wire/tls-from-files.ts';
@@ -11,6 +12,9 @@ export type Policy = (typeof policies)[number];
 
 /** Opens a channel to one endpoint. Implemented in `src/wire`. */
 export type Connect = (endpoint: ChannelTarget, options: ChannelOptions) => Channel;
+
+/** Monotonic time, and timers that keep the process running. */
+export type LeaseClock = Pick<Clock, 'mono' | 'after'>;
 
 /** Stores the login token for other clients of the same user. */
 export interface TokenStore {
@@ -125,6 +129,8 @@ export interface ClientOptions {
   readonly metadata?: Readonly<Record<string, string>> | undefined;
   /** Opens the connection to one endpoint. For tests; `connect` sets it. */
   readonly connect?: Connect | undefined;
+  /** The time by which leases are renewed. `tsetcd/testing` sets it. @internal */
+  readonly leaseClock?: LeaseClock | undefined;
   /**
    * How calls are distributed over the endpoints. Default: round-robin. `least-pending` chooses the
    * endpoint with the fewest open calls of this client.
@@ -151,6 +157,7 @@ export const knownOptions = {
   metadata: true,
   connect: 'function',
   balance: true,
+  leaseClock: true,
 } as const satisfies Known<ClientOptions>;
 
 /** The options of `connect`. */

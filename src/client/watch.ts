@@ -109,6 +109,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   onEnd: ((error: Error | undefined) => void) | undefined;
   /** Called with the server's answer each time the watch is opened, also after a reconnect. */
   onCreated: ((response: WatchResponse) => void) | undefined;
+  /** Called when the watch has lost its stream, or is paused. `onCreated` follows when it is back. @internal */
+  onInterrupted: (() => void) | undefined;
   /**
    * Whether to begin one revision earlier than wanted, and drop those events. A member answers
    * progress requests only when all watches of the stream begin at or below its revision, so a
@@ -271,6 +273,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   interrupted(): void {
     this.id = -1;
     this.#whole.clear();
+    this.onInterrupted?.();
   }
 
   /** Called by WatchClient. @internal */

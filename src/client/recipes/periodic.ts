@@ -7,22 +7,17 @@ import { utf8Text } from '../../base/bytes.ts';
 import { bytes, checkClient, op, type Bytes, type Client } from '../client.ts';
 import { Mutex } from '../mutex.ts';
 import { checkOptions, type Known, waitOptions } from '../known-options.ts';
-import { Session, type WaitOptions } from '../session.ts';
+import type { WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
 import { either } from '../signals.ts';
-import { LeaseExpiredError } from '../errors.ts';
-import { isOutage } from '../outage.ts';
 import { untilAnswered } from './keys.ts';
+import { type Outcome, withSessions } from './sessions.ts';
 
-/** How long the others wait for a process that died, seconds. */
-const ttlSecondsDefault = 10;
 /**
  * Longest single sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted
  * meanwhile.
  */
 const pieceMs = 60_000;
-/** Pause before a retry while no member answers, ms. */
-const awayMs = 1000;
 
 /** How often a task runs. */
 export interface PeriodicOptions extends WaitOptions {
@@ -70,34 +65,21 @@ export async function runPeriodically(
     throw new TypeError('runPeriodically needs a task: runPeriodically(client, name, { everyMs }, async () => { … })');
   if (!(options.everyMs > 0)) throw new TypeError(`everyMs must be a number above 0, not ${String(options.everyMs)}`);
   const key = bytes(name, 'name');
-  const stopped = (): boolean => options.signal?.aborted === true;
-  while (!stopped()) {
+  await withSessions(client, options, async (session) => {
+    const mutex = new Mutex(session, key);
+    await mutex.lock({ signal: options.signal });
+    const { signal, release } = either(mutex.lost, options.signal);
     try {
-      const session = await Session.create(client, { ttlSeconds: options.ttlSeconds ?? ttlSecondsDefault, signal: options.signal });
-      try {
-        const mutex = new Mutex(session, key);
-        await mutex.lock({ signal: options.signal });
-        const { signal, release } = either(mutex.lost, options.signal);
-        await runWhileHeld(client, key, mutex, options, task, signal)
-          .catch((error: unknown) => {
-            // An error after the lock was lost is not a failure: another process takes over.
-            if (!signal.aborted) throw error;
-          })
-          .finally(release);
-      } finally {
-        await session.close({ timeoutMs: awayMs }).catch(() => undefined);
-      }
+      return await runWhileHeld(client, key, mutex, options, task, signal);
     } catch (error) {
-      if (stopped()) return;
-      if (error instanceof TaskError) throw error.cause;
-      if (!isOutage(error) && !(error instanceof LeaseExpiredError)) throw error;
-      await sleep(awayMs, options.signal).catch(() => undefined);
+      // An error after the lock was lost is not a failure: another process takes over.
+      if (signal.aborted) return 'again';
+      throw error;
+    } finally {
+      release();
     }
-  }
+  });
 }
-
-/** Marks errors of the task, as opposed to errors of the client. */
-class TaskError extends Error {}
 
 async function runWhileHeld(
   client: Client,
@@ -106,7 +88,7 @@ async function runWhileHeld(
   { everyMs, onError }: PeriodicOptions,
   task: (run: PeriodicRun) => Promise<void> | void,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<Outcome> {
   while (!signal.aborted) {
     const last = await client.getOne(key, { signal });
     const now = Date.now();
@@ -124,13 +106,14 @@ async function runWhileHeld(
         .then(op.put(key, String(due)))
         .commit({ signal });
     const { succeeded } = await untilAnswered(begin, signal);
-    if (!succeeded) return;
+    if (!succeeded) break;
     try {
       await task({ signal, due: new Date(due), revision: mutex.revision });
     } catch (cause) {
-      if (signal.aborted) return;
-      if (onError === undefined) throw new TaskError('the task failed', { cause });
+      if (signal.aborted) break;
+      if (onError === undefined) return { error: cause };
       onError(cause);
     }
   }
+  return 'again';
 }

@@ -3,19 +3,18 @@
  * has the value `{"Op":0,"Addr":"10.0.0.1:80","Metadata":…}`, and is attached to the lease of the
  * process that serves there.
  */
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import type { GetAnswer } from '../answers.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptions, checkOptions, type Known, waitOptions } from '../known-options.ts';
 import { Session, type WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
+import { EtcdError } from '../errors.ts';
 import { leavable } from '../leavable.ts';
-import { despiteOutages } from '../outage.ts';
+import { isOutage } from '../outage.ts';
 import { keepKey } from './keep-key.ts';
-import { changed, keyUnder } from './keys.ts';
+import { keyUnder } from './keys.ts';
 import { revisionOf } from '../revision.ts';
+import type { View, ViewOptions } from '../view/view.ts';
 
 /** How long the endpoint of a dead process is still found, seconds. */
 const ttlSecondsDefault = 10;
@@ -101,9 +100,8 @@ export async function registerService(
 export async function listService(client: Client, service: string, options: CallOptions = {}): Promise<ServiceEndpoint[]> {
   checkClient(client, 'listService');
   checkOptions(options, callOptions, 'listService');
-  const prefix = keyUnder(service, '/');
-  const { kvs } = await client.get(prefix, { ...options, prefix: true });
-  return kvs.flatMap((kv) => endpointOf(kv, prefix));
+  const { kvs } = await client.get(keyUnder(service, '/'), { ...options, prefix: true });
+  return kvs.flatMap(({ key, value }) => parseEndpoint(service, String(key), String(value)));
 }
 
 /**
@@ -113,36 +111,76 @@ export async function listService(client: Client, service: string, options: Call
 export function watchService(client: Client, service: string, options: WaitOptions = {}): AsyncGenerator<ServiceEndpoint[], void, void> {
   checkClient(client, 'watchService');
   checkOptions(options, waitOptions, 'watchService');
-  return leavable(options.signal, (signal) => follow(client, service, { signal }));
+  return leavable(options.signal, (signal) => follow(client, service, signal));
 }
 
-async function* follow(client: Client, service: string, options: WaitOptions): AsyncGenerator<ServiceEndpoint[], void, void> {
-  const key = keyUnder(service, '/');
-  const stopped = (): boolean => options.signal?.aborted === true;
-  const read = (): Promise<GetAnswer> => client.get(key, { prefix: true, signal: options.signal });
-  for (let isFirst = true; !stopped(); isFirst = false) {
-    try {
-      const { kvs, header } = await (isFirst ? read() : despiteOutages(read, options.signal));
-      yield kvs.flatMap((kv) => endpointOf(kv, key));
-      const changes = [
-        { key, prefix: true, type: 'put' },
-        { key, prefix: true, type: 'delete' },
-      ] as const;
-      await changed(client, changes, revisionOf({ header }), options);
-    } catch (error) {
-      if (stopped()) return;
-      throw error;
-    }
+async function* follow(client: Client, service: string, signal: AbortSignal): AsyncGenerator<ServiceEndpoint[], void, void> {
+  let refusal: Error | undefined;
+  const onStale = (_: boolean, cause?: Error): void => {
+    if (!(cause instanceof EtcdError) || isOutage(cause)) return;
+    refusal = cause;
+    view?.close();
+  };
+  const view = await viewService(client, service, { signal, onStale }).catch((error: unknown) => {
+    if (!signal.aborted) throw error;
+  });
+  if (view === undefined) return;
+  try {
+    const changes = view[Symbol.asyncIterator]();
+    do yield listEndpoints(view);
+    while ((await changes.next()).done !== true && !signal.aborted);
+    if (refusal !== undefined) throw refusal;
+  } finally {
+    view.close();
   }
 }
 
-/** @param prefix  the service's name and a slash */
-function endpointOf(kv: KeyValue, prefix: Uint8Array): ServiceEndpoint[] {
+/** The endpoints of a service, kept current in memory. */
+export interface Service {
+  /** The registered endpoints, sorted by address. During an outage, the last known ones. */
+  readonly endpoints: readonly ServiceEndpoint[];
+  /** The next endpoint, round robin; undefined while there is none. */
+  pick(): ServiceEndpoint | undefined;
+  /** Stops following the changes. */
+  close(): void;
+}
+
+/**
+ * Follows the endpoints of a service until it is closed, or the signal fires.
+ *
+ *   const web = await discoverService(client, 'web');
+ *   await fetch(`http://${web.pick()?.address}/`);
+ */
+export async function discoverService(client: Client, service: string, options: WaitOptions = {}): Promise<Service> {
+  checkClient(client, 'discoverService');
+  checkOptions(options, waitOptions, 'discoverService');
+  let endpoints: readonly ServiceEndpoint[] | undefined;
+  const view = await viewService(client, service, { signal: options.signal, onChange: () => (endpoints = undefined) });
+  const current = (): readonly ServiceEndpoint[] => (endpoints ??= listEndpoints(view));
+  // Processes that start together must not all begin with the same endpoint.
+  let picks = Math.floor(Math.random() * current().length);
+  return {
+    get endpoints() {
+      return current();
+    },
+    pick: () => current()[picks++ % current().length],
+    close: () => view.close(),
+  };
+}
+
+/** A key with other content has no endpoint, rather than its last valid one. */
+function viewService(client: Client, service: string, options: ViewOptions<ServiceEndpoint[]>): Promise<View<ServiceEndpoint[]>> {
+  return client.view(keyUnder(service, '/'), { ...options, parse: (text, key) => parseEndpoint(service, key, text) });
+}
+
+const listEndpoints = (view: View<ServiceEndpoint[]>): ServiceEndpoint[] => [...view].flatMap(([, endpoints]) => endpoints);
+
+function parseEndpoint(service: string, key: string, text: string): ServiceEndpoint[] {
   try {
-    const { Addr, Metadata } = JSON.parse(utf8Text(kv.value)) as { readonly Addr?: unknown; readonly Metadata?: unknown };
+    const { Addr, Metadata } = JSON.parse(text) as { readonly Addr?: unknown; readonly Metadata?: unknown };
     if (typeof Addr !== 'string' || Addr === '') return [];
     // `api/v2/ADDRESS` is an endpoint of the service `api/v2`, not of `api`.
-    return utf8Text(kv.key.subarray(prefix.length)).endsWith(`/${Addr}`) ? [] : [{ address: Addr, metadata: Metadata ?? null }];
+    return key.slice(service.length + 1).endsWith(`/${Addr}`) ? [] : [{ address: Addr, metadata: Metadata ?? null }];
   } catch {
     return [];
   }

@@ -1,0 +1,30 @@
+/** What the client publishes on `node:diagnostics_channel`. Without subscribers, it costs one check per call. */
+import { channel, tracingChannel } from 'node:diagnostics_channel';
+
+/** The message of the tracing channel `tsetcd.call`: one call with all its attempts. Keys and values are only in `request` and `result`. */
+export interface CallTrace {
+  /** The gRPC method, such as `/etcdserverpb.KV/Put`. */
+  readonly method: string;
+  /** The request; undefined for calls of the Auth service, which may contain passwords. */
+  readonly request: unknown;
+  /** The endpoint of the latest attempt. */
+  endpoint?: string | undefined;
+  /** The response, once the call has succeeded. */
+  result?: unknown;
+  /** The error, once the call has failed. */
+  error?: unknown;
+}
+
+/** The message of the channel `tsetcd.connection`. A change is published when a call or a stream notices it. */
+export interface ConnectionChange {
+  /** The endpoint, as the client was given it. */
+  readonly endpoint: string;
+  /** `disconnected` also stands for a member that no longer answers on an open connection. */
+  readonly state: 'connected' | 'disconnected';
+}
+
+export const callChannel = tracingChannel<CallTrace, CallTrace>('tsetcd.call');
+export const connectionChannel = channel('tsetcd.connection');
+
+/** `TracingChannel.hasSubscribers` exists from Node 20.13 on, but not in its types. */
+export const areCallsTraced = (): boolean => (callChannel as unknown as { readonly hasSubscribers: boolean }).hasSubscribers;

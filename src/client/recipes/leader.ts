@@ -1,0 +1,57 @@
+/** A job that runs in one of several processes, and moves to another one when that process fails. */
+import { hostname } from 'node:os';
+import { bytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { Election } from '../election.ts';
+import { checkOptions, type Known, waitOptions } from '../known-options.ts';
+import { isOutage } from '../outage.ts';
+import { either } from '../signals.ts';
+import { type SessionLoopOptions, withSessions } from './sessions.ts';
+
+/** The options of `runAsLeader`. */
+export interface LeaderOptions extends SessionLoopOptions {
+  /** What observers of the election see while this process leads. Default: `HOSTNAME:PID`. */
+  readonly value?: Bytes | undefined;
+}
+
+const knownOptions = { ...waitOptions, ttlSeconds: true, value: true } as const satisfies Known<LeaderOptions>;
+
+/**
+ * Campaigns in the election `name`, and runs `job` while this process is the leader. When the leadership is lost, the job's signal fires;
+ * once the job has ended, the process campaigns again. Outages are waited out, also those that make the job throw.
+ *
+ *   await runAsLeader(client, 'scheduler', async (signal, token) => {
+ *     while (!signal.aborted) await scheduleNext({ signal, fencingToken: token });
+ *   });
+ *
+ * The fencing token grows with each new leader. Send it with writes to other systems, so that they can refuse a former leader.
+ * Resigns and resolves when the job returns while it still leads, or when `options.signal` has fired and the job has ended.
+ *
+ * @throws the job's error, if it still led and the error is not an outage; EtcdError when the cluster refuses the candidate
+ */
+export async function runAsLeader(
+  client: Client,
+  name: Bytes,
+  job: (signal: AbortSignal, token: number) => unknown,
+  options: LeaderOptions = {},
+): Promise<void> {
+  checkClient(client, 'runAsLeader');
+  checkOptions(options, knownOptions, 'runAsLeader');
+  if (typeof job !== 'function') throw new TypeError('runAsLeader needs a job: runAsLeader(client, name, async (signal) => { … })');
+  const prefix = bytes(name, 'name');
+  const value = bytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
+  await withSessions(client, options, async (session) => {
+    const election = new Election(session, prefix);
+    await election.campaign(value, { signal: options.signal });
+    const { signal, release } = either(election.lost, options.signal);
+    // Reading `lost` again checks the lease's deadline, which a paused process may have missed.
+    const isOver = (): boolean => election.lost.aborted || signal.aborted;
+    try {
+      if (!isOver()) await job(signal, election.revision);
+      return isOver() ? 'again' : 'done';
+    } catch (error) {
+      return isOver() || isOutage(error) ? 'again' : { error };
+    } finally {
+      release();
+    }
+  });
+}

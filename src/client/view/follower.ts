@@ -1,0 +1,211 @@
+/**
+ * Keeps the contents of a view equal to the store: reads the prefix once, then applies its watch, one revision at a time.
+ *
+ * A watch is silent about writes elsewhere, so it cannot tell that the view is current. One read can: if no key of the prefix was modified
+ * after the view's revision, and their number is the same, the contents also hold for the read's revision. This works with every etcd, and
+ * through proxies. It is used after each reconnect, and while somebody waits for a revision.
+ *
+ * Whatever else goes wrong (a compaction, a restored cluster, a refused watch) has one remedy: read the prefix again, and apply the
+ * differences as one change.
+ */
+import { KV } from '../../api/gen/methods.ts';
+import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
+import { keyAfter } from '../../base/bytes.ts';
+import type { Event, GetAnswer } from '../answers.ts';
+import { sleep } from '../connection.ts';
+import { EtcdError } from '../errors.ts';
+import type { CallLayer } from '../layer.ts';
+import type { Watcher } from '../watch.ts';
+import { type Contents, decodeKey, type Update } from './contents.ts';
+import { isPromise } from './parse.ts';
+
+/** Keys per page. Parsing a page takes a few milliseconds. */
+const pageKeys = 1000;
+/** Pauses between attempts to read the prefix, and between checks that the view is current, ms. They double up to the maximum. */
+const pauseMs = 10;
+const pauseMsMax = 1000;
+/** The store has changes that the watch has not delivered for this long, ms: they will not come, as after a restore. */
+const watchLagMsMax = 5000;
+/** A member that knows no leader refuses the read at once, and the next one is asked. */
+const requireLeader = { hasleader: 'true' };
+
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+/** What a view needs of its client. */
+export interface ViewSource {
+  readonly connection: CallLayer;
+  watchRange(range: KeyRange, options: { readonly startRevision: number; readonly signal: AbortSignal }): Watcher;
+}
+
+export interface FollowerEvents<T> {
+  /** Applies the updates, which lead to `revision`. Without updates, only the revision moves. */
+  advance(updates: readonly Update<T>[], revision: number): void;
+  setStale(stale: boolean, cause?: Error): void;
+  /** Whether somebody waits for a later revision. */
+  isAwaited(): boolean;
+}
+
+export class Follower<T> {
+  revision = 0;
+  readonly #source: ViewSource;
+  readonly #range: KeyRange;
+  readonly #contents: Contents<T>;
+  readonly #events: FollowerEvents<T>;
+  readonly #signal: AbortSignal;
+  /** Undefined while the prefix is read. */
+  #watcher: Watcher | undefined;
+  /**
+   * - `current`: the watch has run without interruption since the view was last known to be current.
+   * - `disconnected`: the watch is being opened again.
+   * - `reconnected`: it is open; the store's revision is still unknown.
+   * - a number: the view is current again when it reaches this revision.
+   */
+  #state: 'current' | 'disconnected' | 'reconnected' | number = 'current';
+  #isChecking = false;
+
+  constructor(source: ViewSource, range: KeyRange, contents: Contents<T>, events: FollowerEvents<T>, signal: AbortSignal) {
+    this.#source = source;
+    this.#range = range;
+    this.#contents = contents;
+    this.#events = events;
+    this.#signal = signal;
+  }
+
+  /** Reads the prefix at one revision, and applies the differences. @throws EtcdError */
+  async load(): Promise<void> {
+    for (;;) {
+      try {
+        const { updates, revision } = await this.#readAll();
+        this.#state = 'current';
+        return this.#advance(updates, revision);
+      } catch (error) {
+        if (!(error instanceof EtcdError) || error.reason !== 'compacted') throw error;
+      }
+    }
+  }
+
+  /** Call this after `load`. Resolves when the signal fires or the client is closed. */
+  async follow(): Promise<void> {
+    let pause = pauseMs;
+    for (let isLoaded = true; !this.#isOver; isLoaded = false) {
+      const began = performance.now();
+      try {
+        if (!isLoaded) await this.load();
+        await this.#applyWatch();
+        if (!this.#isOver) this.#events.setStale(true);
+      } catch (error) {
+        if (!this.#isOver) this.#events.setStale(true, error as Error);
+      }
+      pause = performance.now() - began > pauseMsMax ? pauseMs : Math.min(2 * pause, pauseMsMax);
+      if (!this.#isOver) await sleep(pause, this.#signal).catch(() => undefined);
+    }
+  }
+
+  /** Compares the view with the store until it is current, and nobody waits for a later revision. */
+  async check(): Promise<void> {
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    let lag = { revision: -1, sinceMs: 0 };
+    for (let pause = pauseMs; this.#needsCheck; pause = Math.min(2 * pause, pauseMsMax)) {
+      // The watch usually delivers an awaited write within this pause.
+      await sleep(pause, this.#signal).catch(() => undefined);
+      const watcher = this.#watcher;
+      if (!this.#needsCheck || watcher === undefined) break;
+      const { revision } = this;
+      const result = await this.#compare().catch(() => 'unknown');
+      if (result !== 'behind' || lag.revision !== revision) lag = { revision, sinceMs: performance.now() };
+      if (result === 'restored' || performance.now() - lag.sinceMs > watchLagMsMax) watcher.cancel();
+    }
+    this.#isChecking = false;
+  }
+
+  get #isOver(): boolean {
+    return this.#signal.aborted || this.#source.connection.closed;
+  }
+
+  get #needsCheck(): boolean {
+    if (this.#isOver || this.#watcher === undefined || this.#state === 'disconnected') return false;
+    return this.#state !== 'current' || this.#events.isAwaited();
+  }
+
+  async #compare(): Promise<'equal' | 'behind' | 'restored'> {
+    const [revision, watcher, state, count] = [this.revision, this.#watcher, this.#state, this.#contents.stored.size];
+    const answer = await this.#read({ minModRevision: revision + 1, limit: 1, keysOnly: true });
+    const storeRevision = answer.header.revision;
+    if (storeRevision < revision) return 'restored';
+    if (this.#watcher !== watcher) return 'behind';
+    if (state === 'reconnected' && this.#state === state) this.#state = storeRevision;
+    const isEqual = answer.kvs.length === 0 && answer.count === count && this.revision === revision;
+    this.#advance([], isEqual ? storeRevision : this.revision);
+    return isEqual ? 'equal' : 'behind';
+  }
+
+  async #readAll(): Promise<{ readonly updates: Update<T>[]; readonly revision: number }> {
+    const updates: Update<T>[] = [];
+    const missing = new Set(this.#contents.stored.keys());
+    let revision = 0;
+    for (let key: Uint8Array | undefined = this.#range.key; key !== undefined;) {
+      const { kvs, more, header }: GetAnswer = await this.#read({ key, revision, limit: pageKeys });
+      revision ||= header.revision;
+      for (const kv of kvs) {
+        const name = decodeKey(kv.key);
+        missing.delete(name);
+        const update = this.#contents.parse(name, kv.value);
+        if (update !== undefined) updates.push(isPromise(update) ? await update : update);
+      }
+      const last = kvs.at(-1);
+      key = more && last !== undefined ? keyAfter(last.key) : undefined;
+    }
+    for (const key of missing) updates.push({ kind: 'delete', key });
+    return { updates, revision };
+  }
+
+  #read(request: object): Promise<GetAnswer> {
+    const options = { signal: this.#signal, metadata: requireLeader };
+    return this.#source.connection.call(KV.range, { ...this.#range, ...request }, options) as Promise<GetAnswer>;
+  }
+
+  /** Resolves when the watch is cancelled. @throws why it failed */
+  async #applyWatch(): Promise<void> {
+    const watcher = this.#source.watchRange(this.#range, { startRevision: this.revision + 1, signal: this.#signal });
+    watcher.onInterrupted = () => {
+      this.#state = 'disconnected';
+      this.#events.setStale(true);
+    };
+    watcher.onCreated = () => {
+      if (this.#state === 'disconnected') this.#state = 'reconnected';
+      void this.check();
+    };
+    this.#watcher = watcher;
+    try {
+      for await (const { events } of watcher) await this.#applyEvents(events);
+    } finally {
+      this.#watcher = undefined;
+    }
+  }
+
+  /** @param events  whole revisions, in order */
+  async #applyEvents(events: readonly Event[]): Promise<void> {
+    let updates: Update<T>[] = [];
+    for (const [i, { type, kv }] of events.entries()) {
+      const key = decodeKey(kv.key);
+      const update = type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
+      if (update !== undefined) updates.push(isPromise(update) ? await update : update);
+      if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
+      // A comparison may have passed this revision: the key that it created was gone again by then.
+      if (kv.modRevision > this.revision) this.#advance(updates, kv.modRevision);
+      updates = [];
+    }
+  }
+
+  #advance(updates: readonly Update<T>[], revision: number): void {
+    if (this.#signal.aborted) return;
+    this.revision = revision;
+    if (typeof this.#state === 'number' && revision >= this.#state) this.#state = 'current';
+    this.#events.advance(updates, revision);
+    if (this.#state === 'current') this.#events.setStale(false);
+  }
+}

@@ -1,0 +1,233 @@
+/** A live, typed copy of a prefix. `follower.ts` keeps it current. */
+import { RpcError } from '../../api/status.ts';
+import { closedStatus } from '../../wire/channel-options.ts';
+import { checkOptions, type Known, waitOptions } from '../known-options.ts';
+import { leavable } from '../leavable.ts';
+import { allowMany, either } from '../signals.ts';
+import { Contents, type KeyChange, type Update } from './contents.ts';
+import { Follower, type KeyRange, type ViewSource } from './follower.ts';
+import { type InvalidValueError, type ParseValue, parseWith, type StandardSchema } from './parse.ts';
+
+/** How a view reads its values, and whom it notifies. Without `schema` and `parse`, values are text. */
+export interface ViewOptions<T> {
+  /** Values are parsed as JSON, and validated with this schema of zod, valibot, arktype or another Standard Schema library. */
+  readonly schema?: StandardSchema<T> | undefined;
+  /** Instead of a schema: converts a value, or throws if it is invalid. */
+  readonly parse?: ParseValue<T> | undefined;
+  /** Called after each change, but not for the first read. The view shows `change.revision` during the call. */
+  readonly onChange?: ((change: ViewChange<T>) => void) | undefined;
+  /** Called for each invalid value, also during the first read. Default: a process warning. */
+  readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
+  /** Called when `stale` changes, and with the cause after each failed attempt to recover. */
+  readonly onStale?: ((stale: boolean, cause?: Error) => void) | undefined;
+  /** Closes the view. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const knownOptions = {
+  ...waitOptions,
+  schema: true,
+  parse: 'function',
+  onChange: 'function',
+  onInvalid: 'function',
+  onStale: 'function',
+} as const satisfies Known<ViewOptions<unknown>>;
+
+/** One or more whole transactions, as they changed a view. */
+export interface ViewChange<T> {
+  /** The revision after the change. */
+  readonly revision: number;
+  /** The keys whose values changed, each once. */
+  readonly changes: readonly KeyChange<T>[];
+}
+
+/**
+ * The keys of a prefix in memory, kept current by a watch. Reads are synchronous, and always show one revision. A key whose value becomes
+ * invalid keeps its last valid value. The view recovers from lost connections and compactions by itself.
+ *
+ *   const limits = await client.view('limits/', { schema: z.object({ max: z.number() }) });
+ *   limits.get('limits/uploads')?.max;
+ *   for await (const { changes } of limits) show(changes);
+ */
+export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<ViewChange<T>> {
+  readonly #options: ViewOptions<T>;
+  readonly #contents: Contents<T>;
+  readonly #follower: Follower<T>;
+  readonly #closed = new AbortController();
+  readonly #releaseSignal: () => void;
+  /** Called after each advance and at the close: one for each waiting call and each iteration. */
+  readonly #subscribers = new Set<(changes: readonly KeyChange<T>[]) => void>();
+  #waiters = 0;
+  #isLoaded = false;
+  #stale = false;
+
+  private constructor(source: ViewSource, range: KeyRange, options: ViewOptions<T>) {
+    const { schema, parse = (text) => text as T } = options;
+    this.#options = options;
+    this.#contents = new Contents(schema === undefined ? parse : parseWith(schema));
+    const { signal, release } = either(options.signal, this.#closed.signal);
+    allowMany(signal);
+    this.#releaseSignal = release;
+    const events = {
+      advance: (updates: readonly Update<T>[], revision: number) => this.#advance(updates, revision),
+      setStale: (stale: boolean, cause?: Error) => this.#setStale(stale, cause),
+      isAwaited: () => this.#waiters > 0,
+    };
+    this.#follower = new Follower(source, range, this.#contents, events, signal);
+  }
+
+  /** Called by `Client.view`. @internal */
+  static async open<T>(source: ViewSource, range: KeyRange, options: ViewOptions<T>): Promise<View<T>> {
+    checkOptions(options, knownOptions, 'view');
+    if (options.schema !== undefined && options.parse !== undefined) throw new TypeError('a view has either a schema or a parse function');
+    const view = new View(source, range, options);
+    try {
+      await view.#follower.load();
+      options.signal?.throwIfAborted();
+    } catch (error) {
+      view.close();
+      options.signal?.throwIfAborted();
+      throw error;
+    }
+    view.#isLoaded = true;
+    void view.#follower.follow().then(() => view.close());
+    return view;
+  }
+
+  /** The revision that the view shows. */
+  get revision(): number {
+    return this.#follower.revision;
+  }
+
+  /** Whether the view may lack changes: from the loss of its connection until it has caught up, and after `close`. */
+  get stale(): boolean {
+    return this.#stale;
+  }
+
+  /** The number of keys that have a valid value. */
+  get size(): number {
+    return this.#contents.values.size;
+  }
+
+  /** The keys whose stored value is invalid now, with the reasons. */
+  get invalid(): ReadonlyMap<string, InvalidValueError> {
+    return this.#contents.invalid;
+  }
+
+  /** The last valid value of a key, given with its prefix; undefined if the key does not exist, or has never been valid. */
+  get(key: string): T | undefined {
+    if (typeof key !== 'string') throw new TypeError(`the key must be a string, not ${typeof key}`);
+    return this.#contents.values.get(key);
+  }
+
+  /** Keys and values, sorted by key. An iteration stays at the revision at which it began. */
+  [Symbol.iterator](): Iterator<readonly [string, T]> {
+    return this.#contents.sorted[Symbol.iterator]();
+  }
+
+  /**
+   * Resolves when the view shows this revision or a later one, also if that revision changed no key of the prefix.
+   *
+   *   const { header } = await client.putJson('limits/uploads', { max: 5 });
+   *   await limits.waitFor(header.revision); // read your own write
+   *
+   * @throws the signal's reason; RpcError with the code Canceled when the view is closed
+   */
+  async waitFor(revision: number, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    if (!Number.isSafeInteger(revision)) throw new TypeError(`the revision must be a whole number, not ${String(revision)}`);
+    checkOptions(options, waitOptions, 'waitFor');
+    if (this.revision >= revision) return;
+    this.#waiters++;
+    void this.#follower.check();
+    await this.#until(() => this.revision >= revision, options.signal).finally(() => this.#waiters--);
+    if (this.revision >= revision) return;
+    options.signal?.throwIfAborted();
+    throw new RpcError({ ...closedStatus, message: 'the view is closed' });
+  }
+
+  /**
+   * Yields changes from now on, until the view is closed. Changes that arrive while the loop's body runs are merged into one, so a slow
+   * loop needs no more memory than the view. Leaving the loop does not close the view.
+   */
+  [Symbol.asyncIterator](): AsyncGenerator<ViewChange<T>, void, void> {
+    const pending = new Map<string, KeyChange<T>>();
+    const merge = (changes: readonly KeyChange<T>[]): void => {
+      for (const change of changes) {
+        const { previous } = pending.get(change.key) ?? change;
+        if (previous === undefined && change.value === undefined) pending.delete(change.key);
+        else pending.set(change.key, { ...change, previous });
+      }
+    };
+    return leavable(undefined, (left) => {
+      this.#subscribers.add(merge);
+      left.addEventListener('abort', () => this.#subscribers.delete(merge));
+      return this.#drain(pending, left);
+    });
+  }
+
+  /** Stops following the store. The values stay readable. */
+  close(): void {
+    this.#closed.abort();
+    this.#releaseSignal();
+    this.#stale = true;
+    for (const notify of this.#subscribers) notify([]);
+    this.#subscribers.clear();
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  async *#drain(pending: Map<string, KeyChange<T>>, left: AbortSignal): AsyncGenerator<ViewChange<T>, void, void> {
+    for (;;) {
+      await this.#until(() => pending.size > 0, left);
+      if (left.aborted || (pending.size === 0 && this.#closed.signal.aborted)) return;
+      // A later change may have undone the pending ones.
+      if (pending.size === 0) continue;
+      const changes = [...pending.values()];
+      pending.clear();
+      yield { revision: this.revision, changes };
+    }
+  }
+
+  /** Resolves when the condition holds, the signal fires or the view is closed. */
+  #until(holds: () => boolean, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const check = (): void => {
+        if (!holds() && signal?.aborted !== true && !this.#closed.signal.aborted) return;
+        this.#subscribers.delete(check);
+        signal?.removeEventListener('abort', check);
+        resolve();
+      };
+      this.#subscribers.add(check);
+      if (signal !== undefined) allowMany(signal);
+      signal?.addEventListener('abort', check);
+      check();
+    });
+  }
+
+  #advance(updates: readonly Update<T>[], revision: number): void {
+    const { changes, rejected } = this.#contents.apply(updates);
+    const { onChange, onInvalid = (error) => process.emitWarning(error) } = this.#options;
+    for (const notify of this.#subscribers) notify(changes);
+    for (const error of rejected) callListener(() => onInvalid(error));
+    if (this.#isLoaded && changes.length > 0) callListener(() => onChange?.({ revision, changes }));
+  }
+
+  #setStale(stale: boolean, cause: Error | undefined): void {
+    if (this.#closed.signal.aborted || (stale === this.#stale && cause === undefined)) return;
+    this.#stale = stale;
+    callListener(() => this.#options.onStale?.(stale, cause));
+  }
+}
+
+/** An error of a listener is an uncaught exception, as with any event. It must not look like a failure of the watch. */
+function callListener(call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}
