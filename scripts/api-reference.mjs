@@ -1,4 +1,4 @@
-// Writes docs/api/*.md from the types of the package's two entries and their comments, which editors show as well: `npm run docs`. It names what has no
+// Writes docs/api/*.md from the types of the package's entries and their comments, which editors show as well: `npm run docs`. It names what has no
 // comment. With --check it writes nothing, and names pages that are not up to date.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,6 +9,7 @@ const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const reference = new Reference(top, [
   { name: 'tsetcd', file: 'src/client/index.ts', page: 'client.md' },
   { name: 'tsetcd/server', file: 'src/server/embed.ts', page: 'server.md' },
+  { name: 'tsetcd/testing', file: 'src/testing/index.ts', page: 'testing.md' },
 ]);
 const check = process.argv.includes('--check');
 const wrong = [];

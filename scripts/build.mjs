@@ -1,4 +1,4 @@
-// Bundles src/ into dist/: the program, the two package entries and the workers. `--types` also writes declarations for the package,
+// Bundles src/ into dist/: the program, the package entries and the workers. `--types` also writes declarations for the package,
 // `--missing` does what a fresh clone needs, once.
 import { build as esbuild, transform } from 'esbuild';
 import { execFileSync } from 'node:child_process';
@@ -93,14 +93,14 @@ async function buildWorkers() {
 }
 
 /**
- * The two package entries, as ES modules and as CommonJS. What both entries need lies in files that they share: `instanceof` holds for what one
+ * The package entries, as ES modules and as CommonJS. What several entries need lies in files that they share: `instanceof` holds for what one
  * makes and the other exports.
  */
 async function buildLibrary() {
   const library = {
     ...common,
     format: 'esm',
-    entryPoints: { client: join(src, 'client/index.ts'), server: join(src, 'server/embed.ts') },
+    entryPoints: { client: join(src, 'client/index.ts'), server: join(src, 'server/embed.ts'), testing: join(src, 'testing/index.ts') },
     outdir: next,
     splitting: true,
     chunkNames: 'chunks/[name]-[hash]',
@@ -272,7 +272,7 @@ function licences() {
   writeFileSync(join(next, 'LICENSES.txt'), `tsetcd contains these packages.\n\n${parts.join(`\n${'-'.repeat(80)}\n\n`)}`);
 }
 
-/** Declarations of the two package entries and of what they refer to, and of nothing else. */
+/** Declarations of the package entries and of what they refer to, and of nothing else. */
 function declarations() {
   const out = join(next, 'types');
   const compiler = join(top, 'node_modules/typescript/bin/tsc');
@@ -288,7 +288,7 @@ function declarations() {
     });
     writeFileSync(file, text);
   };
-  for (const entry of ['client/index.d.ts', 'server/embed.d.ts']) visit(join(out, entry));
+  for (const entry of ['client/index.d.ts', 'server/embed.d.ts', 'testing/index.d.ts']) visit(join(out, entry));
   for (const name of readdirSync(out, { recursive: true, encoding: 'utf8' }))
     if (name.endsWith('.d.ts') && !reached.has(join(out, name))) rmSync(join(out, name));
   // The same once more for projects that require the package: a compiler takes the kind of a declaration from the nearest package.json.

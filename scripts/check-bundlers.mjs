@@ -96,6 +96,7 @@ const ways = {
     packages: ['jest'],
     files: {
       'a.test.cjs': requires + work + faked('jest.useFakeTimers()', 'jest.useRealTimers()'),
+      'b.test.cjs': readFileSync(join(top, 'examples/testing/jest.test.cjs'), 'utf8'),
       'jest.config.cjs': "module.exports = { testMatch: ['**/*.test.cjs'] };",
     },
     run: [[bin('jest')]],

@@ -224,6 +224,7 @@ describe('tidy', () => {
       'commands/frequent.ts',
       'client/index.ts',
       'server/embed.ts',
+      'testing/index.ts',
       // Bundled by scripts/build-page.mjs.
       'console/page/first.ts',
       'console/page/main.tsx',

@@ -15,19 +15,12 @@ import { type Log, silentLog } from '../base/log.ts';
 import { spareAddresses } from '../host/address-space.ts';
 import { openAuditFile } from '../host/audit-file.ts';
 import { createLog, type HostLog, type LogLevel, openSink, type Sink } from '../host/log.ts';
-import { PasswordWorker } from '../host/password-worker.ts';
-import { processFigures } from '../host/process-figures.ts';
 import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/real-disk.ts';
-import { RealRandom } from '../host/real-random.ts';
 import { indexBuilder, storeBuilder } from '../host/store-builder.ts';
-import { parseTokenOptions } from './auth/token-options.ts';
 import { DataDirBusy } from './bootstrap/data-dir.ts';
-import { buildConfig } from './config/build-config.ts';
-import type { ServerConfig } from './config/config.ts';
-import { readOptions } from './config/options.ts';
 import { type RunningServer, startServer } from './server.ts';
-import { makeTokens } from './auth/make-tokens.ts';
+import { embeddedConfig, embeddedOptions } from './start/embedded.ts';
 import type { Channel } from '../wire/channel.ts';
 
 /** The options of `startMember`. */
@@ -77,20 +70,6 @@ export interface EmbeddedMember {
  */
 const openHere = new Set<string>();
 
-/** Converts the options to flags. Config files and the environment are not used. */
-function configOf(options: StartMemberOptions): ServerConfig {
-  const url = listenUrl(options.listen);
-  const argv = [
-    `--name=${options.name ?? 'embedded'}`,
-    `--data-dir=${options.dataDir ?? 'memory'}`,
-    `--listen-client-urls=${url}`,
-    `--advertise-client-urls=${url}`,
-    '--listen-peer-urls=http://127.0.0.1:0',
-    ...Object.entries(options.flags ?? {}).map(([flag, value]) => `--${flag}=${String(value)}`),
-  ];
-  return buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
-}
-
 /** @throws TypeError */
 function listenUrl(listen: unknown): string {
   if (typeof listen === 'string') return listen;
@@ -100,10 +79,6 @@ function listenUrl(listen: unknown): string {
 }
 
 const portMax = 65_535;
-
-const noFiles = (): never => {
-  throw new Error('a config file is for the program, not for an embedded member');
-};
 
 const knownOptions = {
   dataDir: true,
@@ -125,13 +100,11 @@ const knownOptions = {
  */
 export async function startMember(options: StartMemberOptions = {}): Promise<EmbeddedMember> {
   checkOptions(options, knownOptions, 'startMember');
-  const config = configOf(options);
-  if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
-    throw new Error('auto-tls keeps its certificate in a data directory: give one');
+  const { name = 'embedded', dataDir, flags } = options;
+  const config = embeddedConfig({ name, url: listenUrl(options.listen), dataDir, flags });
 
   spareAddresses();
   const clock = new RealClock();
-  const random = new RealRandom();
   const disk = options.dataDir === undefined ? new MemoryDisk(clock) : new RealDisk({ unsafeNoFsync: config.unsafeNoFsync });
   const hostLog: HostLog | undefined =
     options.log === undefined
@@ -146,20 +119,9 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
   try {
     if (config.audit !== undefined) audit = openAuditFile(config.audit, log);
     server = await startServer({
-      config,
+      ...embeddedOptions(config, clock),
       disk,
-      clock,
-      random,
       log,
-      hasher: new PasswordWorker(),
-      tokens: makeTokens(parseTokenOptions(config.authToken), {
-        clock,
-        random,
-        simpleTtlMs: config.authTokenTtlSeconds * 1000,
-        readFile: noFiles,
-      }),
-      runtime: { name: `node${process.versions.node}`, os: process.platform, arch: process.arch, cpus: 1, argv: process.argv },
-      figures: processFigures,
       ...(options.dataDir === undefined ? {} : { buildStore: storeBuilder(config), buildIndex: indexBuilder(config) }),
       auditSink: audit,
       listen: options.listen !== undefined && options.listen !== false,

@@ -65,6 +65,8 @@ export interface ServerOptions {
   readonly config: ServerConfig;
   readonly disk: Disk;
   readonly clock: Clock;
+  /** The time by which leases expire, if tests move it; default: `clock`. */
+  readonly leaseClock?: Pick<Clock, 'mono'> | undefined;
   readonly random: Random;
   readonly log: Log;
   readonly hasher: PasswordHasher;
@@ -87,10 +89,7 @@ export interface ServerOptions {
   readonly auditSink?: { write(line: string): void } | undefined;
   /** False for a member that is only called inside the process. */
   readonly listen: boolean;
-  /**
-   * The connection to other members, for a member that does not listen; unnecessary for a single
-   * member.
-   */
+  /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
   readonly transport?: PeerTransport | undefined;
   /** With `transport`: how a joining member queries the cluster. */
   readonly remote?: RemoteClusterSource | undefined;
@@ -155,7 +154,7 @@ export class MemberRemoved extends Error {
 
 export interface RunningServer {
   readonly member: Member;
-  /** For observers; only the member may change it. */
+  /** For observers, and for test clusters, which speed up elections. */
   readonly raft: RaftMachine;
   readonly table: HandlerTable;
   readonly metrics: ServerMetrics;
@@ -166,6 +165,8 @@ export interface RunningServer {
   readonly metricsUrls: readonly string[];
   /** Opens a channel to this member inside the process. `address`: where its caller comes from. */
   channel(address?: string): InProcessChannel;
+  /** Breaks the connections of the clients on its ports. */
+  dropConnections(): void;
   /**
    * Empties caches; call this while the member is idle.
    * @returns the number of bytes that a collection will free
@@ -235,7 +236,7 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
 
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
-  const peers = listen ? await import('./peer/peer-side.ts') : undefined;
+  const peers = listen && options.transport === undefined ? await import('./peer/peer-side.ts') : undefined;
   // Other starting members ask this one for its cluster. Answer at once that there is none yet, so
   // that they need not wait.
   const starting = stillStarting(store.backend);
@@ -472,6 +473,7 @@ function runningServer({ clock, log }: ServerOptions, parts: RunningParts): Runn
       channels.add(channel);
       return channel;
     },
+    dropConnections: () => front?.dropConnections(),
     releaseMemory: () => store.backend.releaseMemory(),
     async stop() {
       if (!fatality.removed) {

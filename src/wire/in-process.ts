@@ -40,7 +40,8 @@ export class InProcessChannel implements Channel {
   /** The heads of calls without metadata, by path; they are reused. */
   readonly #heads = new Map<string, CallHead>();
   readonly #open = new Roster<ClientEnd>();
-  #closed = false;
+  /** Once closed: the status of every call. */
+  #closed: Status | undefined;
 
   constructor(options: InProcessOptions) {
     this.#server = new GrpcServer({ ...options, limits: defaultWireLimits });
@@ -66,20 +67,20 @@ export class InProcessChannel implements Channel {
     return end;
   }
 
-  close(): void {
-    this.#closed = true;
-    for (const end of this.#open.items()) end.leave(closedStatus);
+  close(status: Status = closedStatus): void {
+    this.#closed = status;
+    for (const end of this.#open.items()) end.leave(status);
   }
 
   /** There is no connection, so open calls need not be awaited. */
   drain(done: () => void): void {
-    this.#closed = true;
+    this.#closed = closedStatus;
     done();
   }
 
   #begin(end: ClientEnd, path: string, options: InProcessCallOptions = {}): void {
     const head = this.#head(path, options.metadata);
-    const refusal = this.#closed ? closedStatus : head.refusal;
+    const refusal = this.#closed ?? head.refusal;
     if (refusal !== undefined) return end.sendStatus(refusal);
     const { peer = this.#peer, timeoutMs, signal } = options;
     const { clock } = this.#server;

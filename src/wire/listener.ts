@@ -150,10 +150,14 @@ export class Listener {
     await this.#until(graceMs, () => this.#sockets.size === 0);
     this.#http1.close();
     this.#http2.close();
-    for (const socket of this.#sockets) socket.destroy();
+    this.dropConnections();
     // Sockets report their end in a later turn.
     while (this.#sockets.size > 0) await new Promise((resolve) => setImmediate(resolve));
     this.#tls?.close();
+  }
+
+  dropConnections(): void {
+    for (const socket of this.#sockets) socket.destroy();
   }
 
   #drain(): void {

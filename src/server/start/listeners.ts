@@ -120,6 +120,7 @@ export interface Front {
    * answered.
    */
   drain(): Promise<void>;
+  dropConnections(): void;
   /** Serves a port; returns a function that stops it. */
   serveClients(port: ReservedPort): () => Promise<void>;
   serveHttp(port: ReservedPort): () => Promise<void>;
@@ -208,17 +209,20 @@ export async function openFront(parts: FrontParts): Promise<Front> {
   const grpcOnly = config.listenClientHttpUrls.length > 0;
   const http1Only = true;
   const settleMs = requestMs + 2 * config.electionMs;
-  const doors: (() => Promise<void>)[] = [];
+  const listeners: Listener[] = [];
   const common = { log, shared: connectionsOf(config, options.figures) };
   const serveFront = (port: ReservedPort, listener: Listener): (() => Promise<void>) => {
     if (state === 'starting') state = 'serving';
-    doors.push(() => listener.finishCalls(settleMs));
+    listeners.push(listener);
     return serve(port, listener, graceMs);
   };
   return {
     async drain() {
       state = 'draining';
-      await Promise.all(doors.map((settle) => settle()));
+      await Promise.all(listeners.map((listener) => listener.finishCalls(settleMs)));
+    },
+    dropConnections() {
+      for (const listener of listeners) listener.dropConnections();
     },
     serveClients: (port) => serveFront(port, new Listener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
     // With TLS, a client may use HTTP/2, as in etcd.

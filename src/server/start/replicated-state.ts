@@ -40,11 +40,11 @@ export interface StateOptions {
 }
 
 export function openState({ server, store, backend, memberId, clusterId }: StateOptions, undo: Undo): ReplicatedState {
-  const { config, clock, log } = server;
+  const { config, clock, leaseClock, log } = server;
   const { slot } = store;
   const cluster = new Cluster(slot, clusterId);
   const lessor = new Lessor({
-    clock,
+    clock: leaseClock === undefined ? clock : { mono: () => leaseClock.mono(), defer: (fn) => clock.defer(fn) },
     backend: slot,
     minTtl: minLeaseTtl(config.electionMs, config.heartbeatMs),
     checkpointIntervalMs: config.leaseCheckpoint ? checkpointIntervalMs : undefined,

@@ -1,0 +1,60 @@
+/** What the members that run inside a program share: those of `tsetcd/server` and of `tsetcd/testing`. */
+import type { Clock } from '../../base/clock.ts';
+import { PasswordWorker } from '../../host/password-worker.ts';
+import { processFigures } from '../../host/process-figures.ts';
+import { RealRandom } from '../../host/real-random.ts';
+import { makeTokens } from '../auth/make-tokens.ts';
+import { parseTokenOptions } from '../auth/token-options.ts';
+import { buildConfig } from '../config/build-config.ts';
+import type { ServerConfig } from '../config/config.ts';
+import { readOptions } from '../config/options.ts';
+import type { ServerOptions } from '../server.ts';
+
+/** Flags of `tsetcd server`, without dashes. A later entry overrides an earlier one. */
+type Flags = Readonly<Record<string, string | number | boolean>>;
+
+/** Config files and the environment are not used. Without `dataDir`, the data is in memory. @throws ConfigError */
+export function embeddedConfig(options: {
+  readonly name: string;
+  readonly url: string;
+  readonly dataDir?: string | undefined;
+  readonly flags: Flags | undefined;
+}): ServerConfig {
+  const argv = [
+    `--name=${options.name}`,
+    `--data-dir=${options.dataDir ?? 'memory'}`,
+    `--listen-client-urls=${options.url}`,
+    `--advertise-client-urls=${options.url}`,
+    '--listen-peer-urls=http://127.0.0.1:0',
+    ...Object.entries(options.flags ?? {}).map(([flag, value]) => `--${flag}=${String(value)}`),
+  ];
+  const { config } = buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles }));
+  if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
+    throw new Error('auto-tls keeps its certificate in a data directory: give one');
+  return config;
+}
+
+export function embeddedOptions(
+  config: ServerConfig,
+  clock: Clock,
+): Pick<ServerOptions, 'config' | 'clock' | 'random' | 'hasher' | 'tokens' | 'runtime' | 'figures'> {
+  const random = new RealRandom();
+  return {
+    config,
+    clock,
+    random,
+    hasher: new PasswordWorker(),
+    tokens: makeTokens(parseTokenOptions(config.authToken), {
+      clock,
+      random,
+      simpleTtlMs: config.authTokenTtlSeconds * 1000,
+      readFile: noFiles,
+    }),
+    runtime: { name: `node${process.versions.node}`, os: process.platform, arch: process.arch, cpus: 1, argv: process.argv },
+    figures: processFigures,
+  };
+}
+
+function noFiles(): never {
+  throw new Error('a config file is for the program, not for an embedded member');
+}

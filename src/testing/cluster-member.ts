@@ -1,0 +1,94 @@
+/** One member of a test cluster. Its disk outlives its starts and stops. */
+import { silentLog } from '../base/log.ts';
+import { MemoryDisk } from '../base/memory-disk.ts';
+import type { Clock } from '../base/clock.ts';
+import type { MemberId } from '../raft/types.ts';
+import type { ServerConfig } from '../server/config/config.ts';
+import { type RunningServer, startServer } from '../server/server.ts';
+import { embeddedOptions } from '../server/start/embedded.ts';
+import type { LeaseClock } from './lease-clock.ts';
+import { MemoryTransport, type Peer } from './memory-transport.ts';
+
+export interface MemberOptions {
+  readonly config: ServerConfig;
+  readonly listen: boolean;
+  readonly clock: Clock;
+  readonly leaseClock: LeaseClock;
+  /** All members of the cluster, this one included. */
+  readonly members: readonly ClusterMember[];
+}
+
+export class ClusterMember {
+  readonly name: string;
+  readonly disk: MemoryDisk;
+  readonly snapDir: string;
+  /** `starting`: it talks to its peers, and serves clients once the cluster has a leader. */
+  state: 'stopped' | 'starting' | 'serving' = 'stopped';
+  isIsolated = false;
+  server: RunningServer | undefined;
+  /** Why its last start failed, or why it has ended by itself. */
+  failure: Error | undefined;
+  readonly #options: MemberOptions;
+
+  constructor(options: MemberOptions) {
+    this.#options = options;
+    this.name = options.config.name;
+    this.disk = new MemoryDisk(options.clock);
+    this.snapDir = `${options.config.dataDir}/member/snap`;
+  }
+
+  get isConnected(): boolean {
+    return this.server !== undefined && !this.isIsolated;
+  }
+
+  /** Resolves when the member talks to its peers. @throws why it cannot start */
+  start(): Promise<void> {
+    const { config, listen, clock, leaseClock } = this.#options;
+    let own: RunningServer | undefined;
+    const isCurrent = (): boolean => own !== undefined && own === this.server;
+    const transport = new MemoryTransport({
+      clock,
+      own: () => (isCurrent() ? own : undefined),
+      reach: (id) => (isCurrent() ? this.#reach(id) : undefined),
+    });
+    this.failure = undefined;
+    return new Promise((resolve, reject) => {
+      const fail = (error: Error): void => {
+        if (isCurrent()) this.failure = error;
+        reject(error);
+      };
+      const onBuilt = (server: RunningServer): void => {
+        own = this.server = server;
+        this.state = 'starting';
+        resolve();
+      };
+      const options = { ...embeddedOptions(config, clock), disk: this.disk, log: silentLog, leaseClock, listen, transport };
+      startServer({ ...options, onBuilt, onFatal: fail }).then(() => {
+        if (isCurrent()) this.state = 'serving';
+      }, fail);
+    });
+  }
+
+  /** Cuts the member off at once, so that its peers see a crash. */
+  stop(): Promise<void> | undefined {
+    const { server } = this;
+    this.server = undefined;
+    this.state = 'stopped';
+    server?.dropConnections();
+    // Otherwise the calls that it has accepted on its port would wait for their timeouts.
+    queueMicrotask(() => server?.member.stop());
+    return server?.stop();
+  }
+
+  /** Lets one heartbeat interval pass for raft, without waiting for it. */
+  tick(): void {
+    this.server?.raft.tick();
+    this.server?.member.loop.wake();
+  }
+
+  #reach(id: MemberId): Peer | undefined {
+    const peer = this.#options.members.find((m) => m.server?.member.memberId === id);
+    if (peer?.server === undefined || !peer.isConnected || this.isIsolated) return undefined;
+    return { server: peer.server, disk: peer.disk, snapDir: peer.snapDir };
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * The time by which the leases of a test cluster expire, and by which its clients renew them. It runs like real time, and can skip ahead.
+ * Raft keeps the real clock: a member takes a jump of its own clock for a suspended process.
+ */
+import type { Timer } from '../base/clock.ts';
+import { timerMsMax } from '../wire/channel-options.ts';
+
+interface PendingTimer {
+  readonly at: number;
+  readonly fn: () => void;
+  handle?: NodeJS.Timeout;
+}
+
+export class LeaseClock {
+  #skippedMs = 0;
+  readonly #timers = new Set<PendingTimer>();
+
+  readonly mono = (): number => performance.now() + this.#skippedMs;
+
+  after(ms: number, fn: () => void): Timer {
+    const timer: PendingTimer = { at: this.mono() + ms, fn };
+    this.#timers.add(timer);
+    this.#arm(timer);
+    return { cancel: () => this.#remove(timer) };
+  }
+
+  /** Skips `msMax`, or less if a timer is due earlier, and runs the timers that are due. Returns the time skipped. */
+  skip(msMax: number): number {
+    const now = this.mono();
+    let ms = msMax;
+    for (const { at } of this.#timers) ms = Math.min(ms, Math.max(0, at - now));
+    this.#skippedMs += ms;
+    for (const timer of [...this.#timers]) {
+      if (!this.#timers.has(timer)) continue;
+      if (timer.at - now <= ms) this.#fire(timer);
+      else this.#arm(timer);
+    }
+    return ms;
+  }
+
+  #arm(timer: PendingTimer): void {
+    clearTimeout(timer.handle);
+    timer.handle = setTimeout(() => this.#fire(timer), Math.min(timer.at - this.mono(), timerMsMax));
+  }
+
+  #fire(timer: PendingTimer): void {
+    this.#remove(timer);
+    timer.fn();
+  }
+
+  #remove(timer: PendingTimer): void {
+    clearTimeout(timer.handle);
+    this.#timers.delete(timer);
+  }
+}

@@ -1,0 +1,76 @@
+/** A client's connection to one member of a test cluster. Like a real one, it can break, and is opened again when the member is back. */
+import type { MethodDef } from '../api/gen/methods.ts';
+import type { Init } from '../api/proto-io.ts';
+import { Code, RpcError, type Status } from '../api/status.ts';
+import type { Clock } from '../base/clock.ts';
+import type { RunningServer } from '../server/server.ts';
+import { HandlerTable } from '../wire/call.ts';
+import type { CallOptions, Channel, ClientStream } from '../wire/channel.ts';
+import { InProcessChannel } from '../wire/in-process.ts';
+
+const dropped: Status = { code: Code.Unavailable, message: 'connection dropped' };
+const refused: Status = { code: Code.Unavailable, message: 'connection refused' };
+
+export class MemberChannel implements Channel {
+  readonly endpoint: string;
+  readonly #reach: () => RunningServer | undefined;
+  readonly #onClose: () => void;
+  /** Answers every call while the member cannot be reached. */
+  readonly #refusing: InProcessChannel;
+  #open: InProcessChannel | undefined;
+  #isClosed = false;
+
+  /** @param reach  returns the member while this client can reach it */
+  constructor(endpoint: string, clock: Clock, reach: () => RunningServer | undefined, onClose: () => void) {
+    this.endpoint = endpoint;
+    this.#reach = reach;
+    this.#onClose = onClose;
+    this.#refusing = new InProcessChannel({ table: new HandlerTable(), clock });
+    this.#refusing.close(refused);
+  }
+
+  get ready(): boolean {
+    return this.#open !== undefined;
+  }
+
+  connect(): Promise<void> {
+    return this.#dial() === this.#refusing ? Promise.reject(new RpcError(refused, { unsent: true })) : Promise.resolve();
+  }
+
+  unary<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
+    return this.#dial().unary(method, request, options);
+  }
+
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): ClientStream<Req, Res> {
+    return this.#dial().stream(method, options);
+  }
+
+  /** Ends the open calls as a broken connection does. */
+  drop(): void {
+    const open = this.#open;
+    this.#open = undefined;
+    open?.close(dropped);
+  }
+
+  dropIfUnreachable(): void {
+    if (this.#reach() === undefined) this.drop();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#open?.close();
+    this.#refusing.close();
+    this.#onClose();
+  }
+
+  drain(done: () => void): void {
+    this.drop();
+    this.close();
+    done();
+  }
+
+  #dial(): InProcessChannel {
+    if (!this.#isClosed) this.#open ??= this.#reach()?.channel();
+    return this.#open ?? this.#refusing;
+  }
+}

@@ -1,0 +1,151 @@
+/** Carries messages between members in one process: what `src/server/peer` does over HTTP. */
+import { MessageCodec } from '../api/gen/raftpb.ts';
+import { errors, type Status } from '../api/status.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Disk } from '../base/disk.ts';
+import { serverVersion } from '../base/version.ts';
+import type { MemberId, Message } from '../raft/types.ts';
+import type { LeaseInfo, MemberDone } from '../server/consensus/facade.ts';
+import { type PeerHash, peerHashOf, type PeerTransport, type PeerVersion } from '../server/consensus/peer-transport.ts';
+import type { RunningServer } from '../server/server.ts';
+import { hex16 } from '../server/wal/format.ts';
+import type { BackendView } from '../store/backend.ts';
+import { BoltSnapshot } from '../store/bbolt/bolt-snapshot.ts';
+
+export interface Peer {
+  readonly server: RunningServer;
+  readonly disk: Disk;
+  readonly snapDir: string;
+}
+
+export interface TransportOptions {
+  readonly clock: Clock;
+  /** The sender; undefined once it has stopped. */
+  readonly own: () => RunningServer | undefined;
+  /** Another member, if the sender can reach it now. */
+  readonly reach: (id: MemberId) => Peer | undefined;
+}
+
+export class MemoryTransport implements PeerTransport {
+  readonly #options: TransportOptions;
+  readonly #peers = new Set<MemberId>();
+
+  constructor(options: TransportOptions) {
+    this.#options = options;
+  }
+
+  send(messages: readonly Message[]): void {
+    // Encoded at once: the sender may reuse the buffers of its entries.
+    const encoded = messages.map((message) => MessageCodec.encode(message));
+    this.#options.clock.defer(() => {
+      for (const bytes of encoded) this.#deliver(MessageCodec.decode(bytes));
+    });
+  }
+
+  sendSnapshot(message: Message, view: BackendView): void {
+    const snapshot = new BoltSnapshot({ view, clock: this.#options.clock });
+    void this.#copySnapshot(message, snapshot)
+      .catch(() => false)
+      .then((isDelivered) => {
+        snapshot.close();
+        this.#options.own()?.member.loop.reportSnapshot(message.to, isDelivered);
+      });
+  }
+
+  addPeer(id: MemberId): void {
+    this.#peers.add(id);
+  }
+
+  removePeer(id: MemberId): void {
+    this.#peers.delete(id);
+  }
+
+  updatePeer(): void {}
+
+  activeSince(id: MemberId): number | undefined {
+    return this.#options.reach(id) === undefined ? undefined : -Infinity;
+  }
+
+  versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
+    this.#askAll(({ member }, answer) => answer({ server: serverVersion, cluster: member.cluster.version ?? 'not_decided' }), done);
+  }
+
+  hashes(revision: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void): void {
+    this.#askAll(({ member: { kv } }, answer) => {
+      kv.hashByRev(Math.max(revision, 0), (error, hash) =>
+        answer(error === undefined && hash ? peerHashOf(hash, kv.currentRev) : undefined),
+      );
+    }, done);
+  }
+
+  /** Memory has no corrupt records to repair. */
+  row(): void {}
+
+  revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {
+    this.#ask(id, (server) => done(server && Buffer.concat([...server.times.encoded(from)])));
+  }
+
+  renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
+    this.#ask(leader, (server) => (server?.member.isLeader === true ? server.member.renewLease(id, done) : done(errors.noLeader, 0)));
+  }
+
+  leaseTimeToLive(
+    leader: MemberId,
+    id: bigint,
+    withKeys: boolean,
+    done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
+  ): void {
+    this.#ask(leader, (server) =>
+      server?.member.isLeader === true ? server.member.leaseTimeToLive(id, withKeys, done) : done(errors.noLeader, undefined),
+    );
+  }
+
+  promoteMember(leader: MemberId, id: MemberId, done: MemberDone): void {
+    this.#ask(leader, (server) => (server === undefined ? done(errors.noLeader, undefined) : server.member.promoteMember(id, done)));
+  }
+
+  stop(): void {}
+
+  #deliver(message: Message): boolean {
+    const peer = this.#options.reach(message.to);
+    if (peer === undefined) this.#options.own()?.member.loop.reportUnreachable(message.to);
+    else peer.server.member.step(message);
+    return peer !== undefined;
+  }
+
+  /** Writes the store to the receiver's disk, and then delivers the message. */
+  async #copySnapshot(message: Message, snapshot: BoltSnapshot): Promise<boolean> {
+    const pieces: Uint8Array[] = [];
+    await snapshot.totalBytes();
+    for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) pieces.push(Buffer.from(piece));
+    const peer = this.#options.reach(message.to);
+    if (peer === undefined) return false;
+    const file = peer.disk.open(`${peer.snapDir}/${hex16(message.snapshot?.metadata?.index ?? 0)}.snap.db`, { write: true, create: true });
+    file.truncate(0);
+    for (const piece of pieces) file.write(piece, file.size());
+    file.close();
+    return this.#deliver(message);
+  }
+
+  /** Calls `handle` in a later turn, with the member if it can be reached then. */
+  #ask(id: MemberId, handle: (server: RunningServer | undefined) => void): void {
+    this.#options.clock.defer(() => {
+      if (this.#options.own() !== undefined) handle(this.#options.reach(id)?.server);
+    });
+  }
+
+  #askAll<T>(
+    handle: (server: RunningServer, answer: (value: T | undefined) => void) => void,
+    done: (answers: ReadonlyMap<MemberId, T | undefined>) => void,
+  ): void {
+    const answers = new Map<MemberId, T | undefined>();
+    const ids = [...this.#peers];
+    if (ids.length === 0) return done(answers);
+    for (const id of ids) {
+      const answer = (value: T | undefined): void => {
+        if (answers.set(id, value).size === ids.length) done(answers);
+      };
+      this.#ask(id, (server) => (server === undefined ? answer(undefined) : handle(server, answer)));
+    }
+  }
+}

@@ -1,0 +1,313 @@
+/**
+ * Real members on disks in memory, connected in memory. They keep etcd's default timeouts, so that a busy machine causes no elections.
+ * Where a test would wait for such a timeout, the cluster makes raft tick faster instead.
+ */
+import { type AddressInfo, createServer } from 'node:net';
+import type { RaftRequest } from '../api/proposal.ts';
+import { RpcError } from '../api/status.ts';
+import { Client } from '../client/client.ts';
+import { checkOptions, type Known } from '../client/known-options.ts';
+import type { ClientOptions } from '../client/options.ts';
+import { spareAddresses } from '../host/address-space.ts';
+import { RealClock } from '../host/real-clock.ts';
+import type { Member } from '../server/consensus/member.ts';
+import { onComplete } from '../server/consensus/proposals.ts';
+import { embeddedConfig } from '../server/start/embedded.ts';
+import { ClusterMember } from './cluster-member.ts';
+import { LeaseClock } from './lease-clock.ts';
+import { MemberChannel } from './member-channel.ts';
+
+const membersMax = 9;
+/** Longest wait for the cluster to settle, ms. It takes milliseconds, unless the machine is overloaded. */
+const settleMsMax = 30_000;
+/** Turns of the event loop for each accelerated tick: enough for a message, a write to the log and the answer. */
+const turnsPerTick = 8;
+
+/** The options of `startCluster`. */
+export interface ClusterOptions {
+  /** The number of members, from 1 to 9. Default 3. */
+  readonly members?: number | undefined;
+  /** Each member also listens for clients on a free port of 127.0.0.1: see `endpoints`. */
+  readonly listen?: boolean | undefined;
+  /** Flags of `tsetcd server` for every member, without dashes: `{ 'max-txn-ops': 256 }`. */
+  readonly flags?: Readonly<Record<string, string | number | boolean>> | undefined;
+}
+
+const knownOptions = { members: 'number', listen: 'boolean', flags: true } as const satisfies Known<ClusterOptions>;
+
+/**
+ * Starts a cluster in this process; resolves once all members serve.
+ *
+ *   await using cluster = await startCluster({ members: 3 });
+ *
+ * @throws TypeError for wrong options; the reason why a member cannot start
+ */
+export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
+  return TestCluster.start(options);
+}
+
+/** A cluster for tests. Members are named `m1`, `m2` and so on. Each action resolves when the cluster has settled after it. */
+export class TestCluster {
+  /** A client of the whole cluster, without sockets. It does not reach isolated members. */
+  readonly client: Client;
+  /** The names of the members. */
+  readonly members: readonly string[];
+  /** The members' client URLs, in the same order; empty without `listen`. They stay the same after a restart. */
+  readonly endpoints: readonly string[];
+  readonly #members: ClusterMember[] = [];
+  readonly #clients = new Set<Client>();
+  readonly #channels = new Set<MemberChannel>();
+  readonly #clock = new RealClock();
+  readonly #leaseClock = new LeaseClock();
+  /** The members' own timers do not keep the process alive. */
+  readonly #keepAlive: NodeJS.Timeout;
+  /** Actions run one after another. */
+  #queue: Promise<unknown> = Promise.resolve();
+  /** The commit index when the last action ended. The test's own writes may continue while the cluster settles. */
+  #committed = 0;
+  #closing: Promise<void> | undefined;
+
+  private constructor(names: readonly string[], endpoints: readonly string[], flags: ClusterOptions['flags']) {
+    this.members = names;
+    this.endpoints = endpoints;
+    // Peer URLs only identify the members: nothing connects to them.
+    const peerUrl = (name: string): string => `http://${name}.invalid:2380`;
+    for (const [i, name] of names.entries()) {
+      const cluster = { 'initial-cluster': names.map((n) => `${n}=${peerUrl(n)}`).join(), 'initial-advertise-peer-urls': peerUrl(name) };
+      const config = embeddedConfig({ name, url: endpoints[i] ?? 'http://127.0.0.1:0', flags: { ...flags, ...cluster } });
+      const shared = { clock: this.#clock, leaseClock: this.#leaseClock, members: this.#members };
+      this.#members.push(new ClusterMember({ config: { ...config, listenPeerUrls: [] }, listen: endpoints.length > 0, ...shared }));
+    }
+    this.client = this.connect();
+    this.#keepAlive = setInterval(() => {}, 1 << 30);
+  }
+
+  /** Called by `startCluster`. @internal */
+  static async start(options: ClusterOptions): Promise<TestCluster> {
+    if (typeof options !== 'object') throw new TypeError('startCluster takes options: startCluster({ members: 3 })');
+    checkOptions(options, knownOptions, 'startCluster');
+    const { members = 3, listen = false, flags } = options;
+    if (!Number.isInteger(members) || members < 1 || members > membersMax)
+      throw new TypeError(`members must be a whole number from 1 to ${membersMax}, not ${members}`);
+    spareAddresses();
+    const names = Array.from({ length: members }, (_, i) => `m${i + 1}`);
+    const cluster = new TestCluster(names, listen ? await findFreeUrls(members) : [], flags);
+    try {
+      await cluster.#act(async () => {
+        for (const member of cluster.#members) await member.start();
+      });
+      return cluster;
+    } catch (error) {
+      await cluster.close();
+      throw error;
+    }
+  }
+
+  /** The name of the leader. @throws Error if there is none, since a majority is stopped or isolated */
+  get leader(): string {
+    const leader = this.#leader;
+    if (leader === undefined) throw new Error('the cluster has no leader: start or heal a majority of its members');
+    return leader.name;
+  }
+
+  /**
+   * Makes another client, which is closed with the cluster. With `member`, it talks only to that member, and shares its isolation: this is
+   * how a test cuts one of its own processes off. The other options are those of `connect`.
+   */
+  connect(
+    options: { readonly member?: string | undefined } & Omit<ClientOptions, 'endpoints' | 'connect' | 'tls' | 'leaseClock'> = {},
+  ): Client {
+    if (typeof options !== 'object') throw new TypeError("connect takes options: cluster.connect({ member: 'm1' })");
+    this.#checkOpen();
+    const { member: only, ...rest } = options;
+    const connect: ClientOptions['connect'] = ({ text }) => {
+      const member = this.#members.find((m) => m.name === text);
+      const reach = (): ClusterMember['server'] =>
+        member?.state === 'serving' && (only === text || !member.isIsolated) ? member.server : undefined;
+      const channel: MemberChannel = new MemberChannel(text, this.#clock, reach, () => this.#channels.delete(channel));
+      this.#channels.add(channel);
+      return channel;
+    };
+    const endpoints = only === undefined ? this.members : [this.#find(only).name];
+    const client = new Client({ ...rest, endpoints, connect, leaseClock: this.#leaseClock });
+    for (const other of this.#clients) if (other.connection.closed) this.#clients.delete(other);
+    this.#clients.add(client);
+    return client;
+  }
+
+  /** Stops a member as a crash does: without a handover. It keeps its data. */
+  stop(member: string): Promise<void> {
+    return this.#act(() => {
+      const stopped = this.#find(member).stop();
+      this.#dropUnreachable();
+      return stopped;
+    });
+  }
+
+  /** Starts a stopped member again. */
+  start(member: string): Promise<void> {
+    return this.#act(() => (this.#find(member).state === 'stopped' ? this.#find(member).start() : undefined));
+  }
+
+  /** Cuts a member off from its peers and from `client`. Its port, and clients that `connect` has made for it, still reach it. */
+  isolate(member: string): Promise<void> {
+    return this.#act(() => {
+      this.#find(member).isIsolated = true;
+      this.#dropUnreachable();
+    });
+  }
+
+  /** Ends the isolation of a member; without a name, of all. */
+  heal(member?: string): Promise<void> {
+    return this.#act(() => {
+      for (const m of member === undefined ? this.#members : [this.#find(member)]) m.isIsolated = false;
+    });
+  }
+
+  /** Forces an election, which this member wins; without a name, any member but the leader. */
+  elect(member?: string): Promise<void> {
+    return this.#act(async () => {
+      const leader = this.#find(this.leader);
+      const next = member === undefined ? this.#members.find((m) => m.isConnected && m !== leader) : this.#find(member);
+      const id = next?.isConnected === true ? next.server?.member.memberId : undefined;
+      if (id === undefined) throw new Error(`${member ?? 'every other member'} is stopped or isolated, and cannot be elected`);
+      if (next === leader) return;
+      leader.server?.raft.transferLeader(id);
+      await this.#waitFor(`${next?.name} to be elected`, () => this.#leader === next);
+    });
+  }
+
+  /** Discards the history before the current revision. */
+  compact(): Promise<void> {
+    return this.#act(async () => {
+      const { member } = this.#find(this.leader).server ?? {};
+      if (member === undefined || member.kv.compactRev >= member.kv.currentRev) return;
+      await proposeAsRoot(member, { compaction: { revision: member.kv.currentRev } });
+    });
+  }
+
+  /** Breaks the connections of all clients. Calls under way fail or are repeated; watches and leases reconnect. */
+  dropConnections(): Promise<void> {
+    return this.#act(() => {
+      for (const channel of this.#channels) channel.drop();
+      for (const { server } of this.#members) server?.dropConnections();
+    });
+  }
+
+  /**
+   * Lets time pass for leases. Those that run out are revoked, with their keys. Clients from `client` and `connect` keep renewing theirs
+   * meanwhile, or lose them if they are cut off. Clients on ports do not notice the time, so their leases expire.
+   */
+  advanceTime(ms: number): Promise<void> {
+    return this.#act(async () => {
+      if (!Number.isFinite(ms) || ms < 0) throw new TypeError(`the time must be a number of milliseconds from 0 on, not ${String(ms)}`);
+      for (let left = ms; ; left -= this.#leaseClock.skip(left)) {
+        await this.#settleLeases();
+        if (left <= 0) break;
+      }
+    });
+  }
+
+  /** Stops all members and closes all clients. No timer or socket stays. */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#queue.then(async () => {
+      for (const client of this.#clients) client.close();
+      await Promise.all(this.#members.map(async (m) => m.stop()));
+      clearInterval(this.#keepAlive);
+    }));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  get #leader(): ClusterMember | undefined {
+    const connected = this.#members.filter((m) => m.isConnected || (this.#members.length === 1 && m.server !== undefined));
+    if (2 * connected.length <= this.#members.length) return undefined;
+    const leaders = connected.filter((m) => m.server?.member.isLeader === true);
+    return leaders.length === 1 ? leaders[0] : undefined;
+  }
+
+  /** Whether nothing is left to wait for: a majority has a leader and has applied all that is committed, and no other member has one. */
+  get #isSettled(): boolean {
+    const leader = this.#leader?.server?.member;
+    const hasQuorum = 2 * this.#members.filter((m) => m.isConnected).length > this.#members.length || this.#members.length === 1;
+    return this.#members.every(({ server, state, isIsolated }) => {
+      if (server === undefined) return true;
+      const { member } = server;
+      if (!hasQuorum || (isIsolated && this.#members.length > 1)) return member.leader === 0n;
+      return state === 'serving' && member.leader === leader?.memberId && member.appliedIndex >= this.#committed;
+    });
+  }
+
+  async #act(action: () => unknown): Promise<void> {
+    this.#checkOpen();
+    const done = this.#queue.then(async () => {
+      await action();
+      await this.#settle();
+    });
+    this.#queue = done.catch(() => undefined);
+    return done;
+  }
+
+  async #settle(): Promise<void> {
+    this.#committed = Math.max(this.#committed, ...this.#members.map((m) => m.server?.member.committedIndex ?? 0));
+    await this.#waitFor('the members to agree on a leader', () => this.#isSettled);
+    for (const channel of this.#channels) channel.connect().catch(() => undefined);
+  }
+
+  /** Lets renewals that are under way arrive, and revokes the leases that have expired. */
+  async #settleLeases(): Promise<void> {
+    await this.#turns();
+    const leader = this.#leader?.server?.member;
+    if (leader === undefined) return;
+    await new Promise((resolve) => leader.linearizableRead(resolve));
+    await this.#turns();
+    await Promise.allSettled(leader.lessor.due(Infinity).map((ID) => proposeAsRoot(leader, { leaseRevoke: { ID } })));
+  }
+
+  async #waitFor(what: string, holds: () => boolean): Promise<void> {
+    const deadline = this.#clock.mono() + settleMsMax;
+    while (!holds()) {
+      const failed = this.#members.find((m) => m.failure !== undefined && m.state !== 'stopped');
+      if (failed !== undefined) throw new Error(`${failed.name} has failed: ${failed.failure?.message}`, { cause: failed.failure });
+      if (this.#clock.mono() > deadline) throw new Error(`waited ${settleMsMax} ms for ${what}`);
+      for (const member of this.#members) member.tick();
+      await this.#turns();
+    }
+  }
+
+  async #turns(): Promise<void> {
+    for (let i = 0; i < turnsPerTick; i++) await new Promise<void>((resolve) => this.#clock.defer(resolve));
+  }
+
+  #dropUnreachable(): void {
+    for (const channel of this.#channels) channel.dropIfUnreachable();
+  }
+
+  #find(name: string): ClusterMember {
+    const member = this.#members.find((m) => m.name === name);
+    if (member === undefined) throw new TypeError(`the cluster has no member ${String(name)}; its members are ${this.members.join(', ')}`);
+    return member;
+  }
+
+  #checkOpen(): void {
+    if (this.#closing !== undefined) throw new Error('the cluster is closed');
+  }
+}
+
+function proposeAsRoot(member: Member, request: RaftRequest): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const complete = onComplete((error) => (error === undefined ? resolve() : reject(new RpcError(error))));
+    member.propose(request, member.auth.rootInfo(), complete);
+  });
+}
+
+/** A member must know its port before it listens, to advertise it. */
+async function findFreeUrls(count: number): Promise<string[]> {
+  const servers = Array.from({ length: count }, () => createServer());
+  await Promise.all(servers.map((s) => new Promise<void>((resolve, reject) => s.once('error', reject).listen(0, '127.0.0.1', resolve))));
+  const urls = servers.map((s) => `http://127.0.0.1:${(s.address() as AddressInfo).port}`);
+  await Promise.all(servers.map((s) => new Promise((resolve) => s.close(resolve))));
+  return urls;
+}
