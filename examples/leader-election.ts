@@ -1,7 +1,7 @@
 /** One of several processes leads; the others wait, and anybody can see who it is. */
-import { Election, Session, type Client, utf8Text } from 'tsetcd';
+import { Election, runAsLeader, Session, type Client, utf8Text } from 'tsetcd';
 
-/** Takes part until `signal` fires; calls `lead` while it leads. `lead` must end when `lost` fires. */
+/** Takes part until `signal` fires, and lets another process lead each time that `lead` returns. `lead` must end when `lost` fires. */
 export async function takePart(
   client: Client,
   election: string,
@@ -9,19 +9,7 @@ export async function takePart(
   lead: (lost: AbortSignal) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  while (!signal.aborted) {
-    const session = await Session.create(client, { ttlSeconds: 5 });
-    const ballot = new Election(session, election);
-    try {
-      await ballot.campaign(name, { signal });
-      await lead(AbortSignal.any([ballot.lost, signal]));
-      await ballot.resign();
-    } catch (error) {
-      if (!signal.aborted && !session.lost.aborted) throw error;
-    } finally {
-      await session.close().catch(() => undefined);
-    }
-  }
+  while (!signal.aborted) await runAsLeader(client, election, lead, { value: name, ttlSeconds: 5, signal });
 }
 
 /** Each leader, in order, until `signal` fires. */

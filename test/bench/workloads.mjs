@@ -118,6 +118,8 @@ function peers(count) {
 export function workloadsFor(count) {
   const many = count(200_000);
   const bare = join(top, 'test/bench/bare-put.mjs');
+  const library = (...words) =>
+    JSON.parse(execFileSync(node, ['--expose-gc', join(top, 'test/bench/library.mjs'), ...words.map(String)]).toString());
   const watchLatency = {
     warm: (m) => ours(m, count(5000), 'watch-latency', '-total', String(count(5000)), '-rate', '2000'),
     run: (m) => ours(m, count(3000), 'watch-latency', '-total', String(count(3000)), '-rate', '500'),
@@ -169,6 +171,9 @@ export function workloadsFor(count) {
         return JSON.parse(execFileSync(process.execPath, words).toString());
       },
     },
+    // The library (library.mjs): 1,000 test clusters of three members; a view of 100,000 keys.
+    'test-cluster': { bare: true, only: 'tsetcd', run: () => library('cluster', count(1000)) },
+    view: { run: (m) => library('view', m.endpoints, count(100_000)) },
     // A Kubernetes control plane: pods by transactions, watchers that list by RangeStream and follow, leases, compaction (test/reference/kubeload).
     kubernetes,
     // The same when V8 has compiled what transactions need.

@@ -1,13 +1,11 @@
 // The examples of examples/, run as they are against a member in this process.
 import { describe, expect, it } from 'vitest';
-import { followConfig } from '../../../examples/config-watch.ts';
 import { FencedRegister, withLock } from '../../../examples/fenced-lock.ts';
 import { leaders, takePart } from '../../../examples/leader-election.ts';
 import { transfer } from '../../../examples/ordered-locks.ts';
-import { Directory, register } from '../../../examples/service-registry.ts';
+import { openDirectory, register } from '../../../examples/service-registry.ts';
 import { Mutex } from '../../../src/client/mutex.ts';
 import { Session } from '../../../src/client/session.ts';
-import { op } from '../../../src/client/client.ts';
 import type { EmbeddedMember } from '../../../src/server/embed.ts';
 import { memberForEach } from '../../support/own-member.ts';
 import { until } from '../../support/wait.mjs';
@@ -19,35 +17,20 @@ describe('examples', () => {
   it('service registry: instances come, go, and are missed when their lease is lost', async () => {
     const { client } = member;
     const a = await register(client, 'web', { id: 'a', address: '10.0.0.1:80' });
-    const directory = await Directory.open(client, 'web');
-    expect([...directory.instances]).toEqual([['a', '10.0.0.1:80']]);
+    const stop = new AbortController();
+    const addressOf = await openDirectory(client, 'web', stop.signal);
+    expect(addressOf('a')).toBe('10.0.0.1:80');
     const b = await register(client, 'web', { id: 'b', address: '10.0.0.2:80' });
-    await until('the second instance', () => directory.instances.get('b') === '10.0.0.2:80');
+    await until('the second instance', () => addressOf('b') === '10.0.0.2:80');
     await a.close();
-    await until('the first to be gone', () => !directory.instances.has('a'));
+    await until('the first to be gone', () => addressOf('a') === undefined);
     // A lease that is lost: the instance comes back by itself.
     const [lease] = await client.leases();
     await client.revokeLease(lease ?? 0n);
-    await until('the second to be gone', () => !directory.instances.has('b'));
-    await until('the second to be back', () => directory.instances.has('b'));
+    await until('the second to be gone', () => addressOf('b') === undefined);
+    await until('the second to be back', () => addressOf('b'));
     await b.close();
-    directory.close();
-  });
-
-  it('configuration: everything at first, then each change once, transactions as one', async () => {
-    const { client } = member;
-    await client.put('app/a', '1');
-    const stop = new AbortController();
-    const seen: string[] = [];
-    const done = followConfig(client, 'app/', (config) => seen.push([...config].map(([k, v]) => `${k}=${v}`).join()), stop.signal);
-    await until('the first reading', () => seen.length === 1);
-    await client.txn().then(op.put('app/b', '2'), op.delete('app/a')).commit();
-    await client.put('elsewhere', 'x');
-    await client.put('app/c', '3');
-    await until('the changes', () => seen.length === 3);
-    expect(seen).toEqual(['a=1', 'b=2', 'b=2,c=3']);
     stop.abort();
-    await done;
   });
 
   it('fenced lock: a former owner is refused', async () => {

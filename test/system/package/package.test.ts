@@ -151,7 +151,7 @@ describe('the packed package in an empty project', () => {
     const tarball = readdirSync(place.dir).find((n) => n.endsWith('.tgz')) ?? '';
     mkdirSync(join(project, 'node_modules/tsetcd'), { recursive: true });
     execFileSync('tar', ['-xzf', join(place.dir, tarball), '-C', join(project, 'node_modules/tsetcd'), '--strip-components=1']);
-    for (const name of [...Object.keys(manifest.dependencies), '@types/node', 'typescript', 'vitest', 'vite']) link(name);
+    for (const name of [...Object.keys(manifest.dependencies), '@types/node', 'typescript', 'vitest', 'vite', 'valibot']) link(name);
     writeFileSync(join(project, 'package.json'), '{"name":"project","version":"1.0.0","type":"module","private":true}');
     cpSync(join(top, 'test/system/package/example'), join(project, 'src'), { recursive: true });
     // Not by its own name here, where the project's tests are looked for.
@@ -166,10 +166,11 @@ describe('the packed package in an empty project', () => {
       'dist/member.cjs',
       'dist/client.js',
       'dist/server.js',
+      'dist/testing.js',
       'dist/workers/disk.cjs',
       'LICENSE',
       'README.md',
-      'examples/config-watch.ts',
+      'examples/live-config.ts',
       'deploy/tsetcd.service',
     ])
       expect(inside).toContain(needed);
@@ -191,7 +192,10 @@ describe('the packed package in an empty project', () => {
         ...{ strict: true, noUncheckedIndexedAccess: true, exactOptionalPropertyTypes: true, skipLibCheck: false },
       };
       // Vitest's own types are no part of this.
-      writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files: ['src/run.ts', 'src/client.ts'] }));
+      writeFileSync(
+        join(project, 'tsconfig.json'),
+        JSON.stringify({ compilerOptions: options, files: ['src/run.ts', 'src/client.ts', 'src/types.ts'] }),
+      );
       const r = node(['node_modules/typescript/bin/tsc', '-p', '.']);
       expect(r.stdout).toBe('');
       expect(r.status).toBe(0);
@@ -240,6 +244,14 @@ void (async () => {
     const r = node(['node_modules/vitest/vitest.mjs', 'run', '--root', '.', 'src/member.test.ts']);
     expect(r.stdout + r.stderr).toMatch(/Tests +2 passed/);
     expect(r.status).toBe(0);
+  });
+
+  it('starts test clusters in vitest and node:test, as the manual shows', () => {
+    cpSync(join(project, 'node_modules/tsetcd/examples/testing'), join(project, 'shown'), { recursive: true });
+    const vitest = node(['node_modules/vitest/vitest.mjs', 'run', '--root', '.', 'shown/vitest.test.mjs']);
+    expect(vitest).toMatchObject({ status: 0, stdout: expect.stringMatching(/Tests +1 passed/) });
+    const builtIn = node(['--test', '--test-reporter=tap', 'shown/node.test.mjs']);
+    expect(builtIn).toMatchObject({ status: 0, stdout: expect.stringContaining('# pass 1') });
   });
 
   it('brings the program, by its bin link', async () => {

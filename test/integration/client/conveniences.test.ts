@@ -1,0 +1,96 @@
+// update, listJson, op.putJson, discoverService and the diagnostics channels.
+import { subscribe, tracingChannel, unsubscribe } from 'node:diagnostics_channel';
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import {
+  type CallTrace,
+  type Client,
+  connect,
+  type ConnectionChange,
+  discoverService,
+  op,
+  registerService,
+  rpc,
+} from '../../../src/client/index.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { until } from '../../support/wait.mjs';
+
+let cluster: TestCluster;
+let client: Client;
+beforeEach(async () => {
+  cluster = await startCluster({ members: 1, listen: true });
+  ({ client } = cluster);
+});
+afterEach(() => cluster.close());
+
+it('update loses no concurrent change, and keeps the lease', async () => {
+  const increment = (): Promise<string> => client.update('n', (old = '0') => String(Number(old) + 1));
+  expect(new Set(await Promise.all(Array.from({ length: 10 }, increment))).size).toBe(10);
+  expect(await client.getText('n')).toBe('10');
+  const { ID: lease } = await client.grantLease(60);
+  await client.put('n', '0', { lease });
+  await increment();
+  expect((await client.getOne('n'))?.lease).toBe(lease);
+});
+
+it('update starts over when the key is deleted meanwhile, and writes nothing for a missing result', async () => {
+  await client.put('k', 'old');
+  expect(await client.update('k', async (old) => (await client.delete('k'), `after ${old}`))).toBe('after undefined');
+  await expect(client.update('k', () => undefined as never)).rejects.toThrow(TypeError);
+  expect(await client.getText('k')).toBe('after undefined');
+});
+
+it('writes JSON in a transaction, and lists it', async () => {
+  await client
+    .txn()
+    .then(op.putJson('j/a', { n: 1 }), op.putJson('j/b', null))
+    .commit();
+  expect(Object.fromEntries(await client.listJson('j/'))).toEqual({ 'j/a': { n: 1 }, 'j/b': null });
+  expect(() => op.putJson('j/c', undefined)).toThrow(TypeError);
+  await client.put('j/broken', '{');
+  await expect(client.listJson('j/')).rejects.toThrow('j/broken');
+});
+
+it('picks the endpoints of a service in turn', async () => {
+  const web = await discoverService(client, 'web');
+  expect(web.pick()).toBeUndefined();
+  const [a] = await Promise.all(['a:1', 'b:1'].map((address) => registerService(client, 'web', address)));
+  await until(() => web.endpoints.length === 2);
+  expect([1, 2, 3, 4].map(() => web.pick()?.address).sort()).toEqual(['a:1', 'a:1', 'b:1', 'b:1']);
+  await a?.close();
+  await until(() => web.endpoints.length === 1);
+  expect(web.pick()?.address).toBe('b:1');
+});
+
+it('publishes calls, without the requests of the Auth service', async () => {
+  const calls: CallTrace[] = [];
+  const ignore = (): void => {};
+  const subscribers = {
+    start: ignore,
+    end: ignore,
+    asyncStart: ignore,
+    error: ignore,
+    asyncEnd: (call: object) => calls.push(call as CallTrace),
+  };
+  tracingChannel('tsetcd.call').subscribe(subscribers);
+  onTestFinished(() => void tracingChannel('tsetcd.call').unsubscribe(subscribers));
+  await client.put('a', '1');
+  await client.call(rpc.Auth.userChangePassword, { name: 'nobody', password: 'secret' }).catch(() => undefined);
+  expect(calls).toMatchObject([
+    { method: '/etcdserverpb.KV/Put', endpoint: 'm1', request: { key: Buffer.from('a') }, result: { header: { revision: 2 } } },
+    { method: '/etcdserverpb.Auth/UserChangePassword', request: undefined, error: { reason: 'userNotFound' } },
+  ]);
+});
+
+it('publishes connection changes, also of a client that only watches', async () => {
+  const states: string[] = [];
+  const note = (change: unknown): unknown => states.push((change as ConnectionChange).state);
+  subscribe('tsetcd.connection', note);
+  const outside = connect(cluster.endpoints);
+  onTestFinished(() => void (outside.close(), unsubscribe('tsetcd.connection', note)));
+  await outside.watch('a').ready;
+  await cluster.stop('m1');
+  await until(() => states.length === 2);
+  await cluster.start('m1');
+  await until(() => states.length === 3);
+  expect(states).toEqual(['connected', 'disconnected', 'connected']);
+});

@@ -1,0 +1,22 @@
+// The manual's example subscribes for good, so it gets a process of its own.
+import { SpanStatusCode, type Tracer } from '@opentelemetry/api';
+import { expect, it, onTestFinished } from 'vitest';
+import { traceCalls } from '../../../examples/opentelemetry.ts';
+import { startMember } from '../../../src/server/embed.ts';
+
+it('makes a span of each call', async () => {
+  const member = await startMember();
+  onTestFinished(() => member.close());
+  const ended: object[] = [];
+  const startSpan = (name: string): object => {
+    let status: number | undefined;
+    return { setStatus: ({ code }: { code: number }) => (status = code), end: () => ended.push({ name, status }) };
+  };
+  traceCalls({ startSpan } as Tracer);
+  await member.client.put('a', '1');
+  await member.client.get('a', { revision: 99 }).catch(() => undefined);
+  expect(ended).toEqual([
+    { name: 'etcdserverpb.KV/Put', status: undefined },
+    { name: 'etcdserverpb.KV/Range', status: SpanStatusCode.ERROR },
+  ]);
+});
