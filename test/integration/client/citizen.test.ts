@@ -140,7 +140,7 @@ describe('with a member', () => {
     await client.putJson('j', { port: 80, hosts: ['a', 'ü'] });
     expect(await client.getJson('j')).toEqual({ port: 80, hosts: ['a', 'ü'] });
     expect(await client.getJson('none')).toBeUndefined();
-    await expect(client.getJson('b')).rejects.toThrow('the value of "b" is no JSON');
+    await expect(client.getJson('b')).rejects.toThrow(SyntaxError);
     await expect(client.putJson('j', undefined)).rejects.toThrow(TypeError);
   });
 

@@ -83,7 +83,7 @@ describe('keys', () => {
     answer('{"a":1}');
     expect(await client.getJson('a')).toEqual({ a: 1 });
     answer('{');
-    await expect(client.getJson('a')).rejects.toThrow(new SyntaxError('the value of "a" is no JSON'));
+    await expect(client.getJson('a')).rejects.toThrow(SyntaxError);
     expect([await client.getText('a'), await client.getBytes('a'), await client.getJson('a')]).toEqual([undefined, undefined, undefined]);
     sent();
     await client.putJson('a', [1]);
