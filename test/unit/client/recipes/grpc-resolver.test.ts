@@ -26,7 +26,7 @@ const grpc: GrpcModule = {
   experimental: { registerResolver: (scheme, made) => void schemes.set(scheme, made as unknown as ResolverClass) },
 };
 const registered = (...addresses: string[]): void => {
-  const kvs = addresses.map((Addr) => ({ key: Buffer.from('s/x'), value: Buffer.from(JSON.stringify({ Op: 0, Addr })) }));
+  const kvs = addresses.map((Addr, i) => ({ key: Buffer.from(`s/${i}`), value: Buffer.from(JSON.stringify({ Op: 0, Addr })) }));
   script.answers.push({ header: { revision: 5 }, kvs });
 };
 const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
@@ -59,18 +59,12 @@ it('all that are registered are told, as grpc-js has addresses, and again when s
   ];
   expect(told).toEqual([[{ ok: true, value: addresses.map((a) => ({ addresses: [a] })) }, '']]);
   expect(script.called.map(({ request }) => String((request as RangeRequest).key))).toEqual(['s/']);
-  registered();
-  // Behind the revision at which was looked, puts and deletions both.
-  expect(script.last.sent.map((m) => [m.createRequest?.startRevision, m.createRequest?.filters])).toEqual([
-    [6, [1]],
-    [6, [0]],
-  ]);
+  expect(script.last.sent.map((m) => m.createRequest?.startRevision)).toEqual([6]);
   const base = { header: undefined, watchId: 1, created: false, canceled: false, compactRevision: 0, cancelReason: '', fragment: false };
-  script.last.answer({ ...base, watchId: 0, created: true, events: [] });
   script.last.answer({ ...base, created: true, events: [] });
   script.last.answer({
     ...base,
-    events: [{ type: 1, kv: { key: Buffer.from('s/x'), value: Buffer.alloc(0), modRevision: 7 } as never, prevKv: undefined }],
+    events: [0, 1, 2, 3, 4, 5].map((i) => ({ type: 1, kv: { key: Buffer.from(`s/${i}`), modRevision: 7 } as never, prevKv: undefined })),
   });
   await pass(0);
   expect(told[1]).toEqual([{ ok: true, value: [] }, 'no endpoint of "s" is registered']);

@@ -23,7 +23,7 @@ beforeEach(() => {
 });
 afterEach(() => vi.useRealTimers());
 
-it('a member that is away is asked again after a second; who lost the lock runs nothing and stands in line again', async () => {
+it('a member that is away is asked again after half a second; who lost the lock runs nothing and stands in line again', async () => {
   const stop = new AbortController();
   let runs = 0;
   script.answers.push(failure({ code: Code.Unavailable, message: 'away' }), ...round(7n, false), {}, ...round(8n, true));
@@ -31,7 +31,7 @@ it('a member that is away is asked again after a second; who lost the lock runs 
     runs++;
     stop.abort();
   });
-  await vi.advanceTimersByTimeAsync(999);
+  await vi.advanceTimersByTimeAsync(499);
   expect(calls()).toEqual(['LeaseGrant']);
   await vi.advanceTimersByTimeAsync(1);
   await over;
