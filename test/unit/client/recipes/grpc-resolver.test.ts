@@ -64,7 +64,11 @@ it('all that are registered are told, as grpc-js has addresses, and again when s
   script.last.answer({ ...base, created: true, events: [] });
   script.last.answer({
     ...base,
-    events: [0, 1, 2, 3, 4, 5].map((i) => ({ type: 1, kv: { key: Buffer.from(`s/${i}`), modRevision: 7 } as never, prevKv: undefined })),
+    events: [0, 1, 2, 3, 4, 5].map((i) => ({
+      type: 1,
+      kv: { key: Buffer.from(`s/${i}`), value: Buffer.alloc(0), modRevision: 7 } as never,
+      prevKv: undefined,
+    })),
   });
   await pass(0);
   expect(told[1]).toEqual([{ ok: true, value: [] }, 'no endpoint of "s" is registered']);
