@@ -11,7 +11,7 @@ import { latin1 } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { Turns, type Work } from '../../base/turns.ts';
 import { ChangeEvents } from './change-events.ts';
-import type { WatchEvent } from './types.ts';
+import { AwaitedRowError, type WatchEvent } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
 import type { WatchMatcher } from './watch-matcher.ts';
 import type { WatchStream } from './watch-stream.ts';
@@ -149,6 +149,26 @@ export class Announcer {
     }
   }
 
+  /**
+   * Whether the watcher wants a previous value that is being fetched from another member. It then reads the log from `fromRev`, the
+   * first revision that it has not been sent, and waits there.
+   */
+  #awaitsPrevious(w: Watcher, events: ChangeEvents, fromRev: number): boolean {
+    if (!w.prevKv) return false;
+    try {
+      events.list(true);
+      return false;
+    } catch (error) {
+      if (!(error instanceof AwaitedRowError)) throw error;
+    }
+    if (w.state !== 'synced') return true;
+    w.news = undefined;
+    w.nextRev = Math.max(w.nextRev, fromRev);
+    this.#synced.delete(w);
+    this.#hub.enter(w);
+    return true;
+  }
+
   /** Tells of a single change. Watchers with the same options share one list of events. */
   #tellOne(change: Change, rev: number): void {
     const found = this.#found;
@@ -157,6 +177,7 @@ export class Announcer {
     const events = new ChangeEvents(this.#hub, change, rev);
     const tell: Tell = (w) => {
       if (rev < w.nextRev || !w.wants(change.tombstone)) return 0;
+      if (this.#awaitsPrevious(w, events, rev)) return 0;
       this.#hub.send(w, events.list(w.prevKv), rev);
       return 1;
     };
@@ -229,6 +250,7 @@ export class Announcer {
         for (const w of found) {
           if (++looked % watchersPerStep === 0) yield;
           if (rev < w.nextRev || !w.wants(change.tombstone)) continue;
+          if (this.#awaitsPrevious(w, events, revisions[0]?.rev ?? rev)) continue;
           if (w.news === undefined) touched.push(w);
           w.news = events.after(w.news, w.prevKv);
         }

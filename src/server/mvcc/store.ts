@@ -251,6 +251,8 @@ export class Store implements MvccStore, TxnOwner {
   }
 
   hashByRev(rev: number, done: (error: ReadError | undefined, result: HashResult | undefined) => void): void {
+    // A peer may ask while this member stops. Like the readers that `close` has ended, it gets no answer.
+    if (this.#epoch === Infinity) return;
     const known = this.#hashes.find(rev);
     if (known !== undefined) {
       done(undefined, known);

@@ -13,7 +13,7 @@ import { type Backend, CorruptError } from '../../store/backend.ts';
 import { Announcer } from './announcer.ts';
 import { CatchUp } from './catch-up.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
-import type { MvccStats, ReportDamage, WatchDelivery, WatchEvent } from './types.ts';
+import { AwaitedRowError, type MvccStats, type ReportDamage, type WatchDelivery, type WatchEvent } from './types.ts';
 import { WatchMatcher } from './watch-matcher.ts';
 import { WatchStream } from './watch-stream.ts';
 import { deliveryBytes, type Watcher } from './watcher.ts';
@@ -180,7 +180,8 @@ export class WatchHub {
 
   /**
    * The row of a key just before `modRev`; undefined if there was none, or if it is compacted or
-   * damaged. A compaction keeps the rows for events that synced watchers still wait for.
+   * corrupt for good. A compaction keeps the rows for events that synced watchers still wait for.
+   * @throws AwaitedRowError while the row is fetched from another member
    */
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined {
     const rev = modRev - 1;
@@ -192,7 +193,7 @@ export class WatchHub {
       return backend.read(version);
     } catch (error) {
       if (!(error instanceof CorruptError)) throw error;
-      this.#store.damaged(error);
+      if (this.#store.damaged(error) === true) throw new AwaitedRowError(error.message, { cause: error });
       return undefined;
     }
   }

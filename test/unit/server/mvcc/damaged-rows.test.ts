@@ -13,9 +13,13 @@ interface Damage {
   value: string;
 }
 
-function setUp({ goesOn, ...options }: { readonly goesOn?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
+function setUp({
+  goesOn,
+  isFetched,
+  ...options
+}: { readonly goesOn?: boolean; readonly isFetched?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
   const told: CorruptError[] = [];
-  const h = new Harness(goesOn === false ? options : { ...options, damaged: (error) => void told.push(error) });
+  const h = new Harness(goesOn === false ? options : { ...options, damaged: (error) => (told.push(error), isFetched) });
   const damage: Damage = { h, told, value: 'bad' };
   const error = (): CorruptError => new CorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   const read = h.backend.read.bind(h.backend);
@@ -179,6 +183,33 @@ test('a watcher gets the event without the former value', () => {
   h.put('b', '2');
   expect(events).toEqual(['a=bad@2', 'b=1@3', '-a@4', 'b=2@5(1)']);
   expect(told).toHaveLength(1);
+});
+
+test.each([1, 2])('a watcher waits for a former value that is being fetched, in a revision of %d changes', (changes) => {
+  const damage = setUp({ isFetched: true });
+  const { h } = damage;
+  const [events, plain]: string[][] = [[], []];
+  h.store.watchers.open((d) => (events!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything, { prevKv: true }), 0);
+  h.store.watchers.open((d) => (plain!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything), 0);
+  h.put('a', 'kept');
+  h.put('b', 'bad');
+  if (changes === 1) h.delete('b');
+  else h.delete('a', 'c');
+  h.put('c', '1');
+  h.clock.drain();
+  expect([events!.length, plain!.length]).toEqual([2, 3 + changes]);
+  damage.value = 'repaired';
+  h.clock.settle();
+  expect(events!.slice(2)).toEqual([...(changes === 2 ? ['-a@4(kept)'] : []), '-b@4(bad)', 'c=1@5']);
+});
+
+test('a closed store reads nothing for a hash', () => {
+  const { h, told } = setUp();
+  h.put('a', 'bad');
+  h.store.close();
+  h.store.hashByRev(0, () => undefined);
+  h.clock.drain();
+  expect(told).toEqual([]);
 });
 
 test('a hash has no answer, and leaves no scan open', () => {
