@@ -42,7 +42,7 @@ function project(mode: Mode): TestProjectInlineConfiguration {
 
 /** These take minutes. Started last, one of them would still run when everything else is done. */
 const longest =
-  /\/(cli\/(cli|differential|terminal)|clients\/clients|package\/package|runbooks\/runbooks|snapshot\/interchange)\.test\.ts$/;
+  /\/(cli\/(cli|differential|terminal)|clients\/clients|package\/package|runbooks\/runbooks|snapshot\/interchange|system\/store\/\w+)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {

@@ -30,7 +30,7 @@ export const rooms = {
     wide: ['server/server', 'server/embed', 'server/listening'],
     built: ['conformance/surface/flags-table'],
   },
-  store: { near: ['store'], wide: ['server/bootstrap', 'server/offline'], built: ['simulation/seeds-1'] },
+  store: { near: ['store', 'system/store'], wide: ['server/bootstrap', 'server/offline'], built: ['simulation/seeds-1'] },
   'server/wal': { near: ['server/wal'], wide: ['server/bootstrap', 'server/offline'], built: ['simulation/seeds-1'] },
   'server/snap': { near: ['server/snap'], wide: ['server/bootstrap', 'server/offline'], built: ['simulation/seeds-1'] },
   'server/mvcc': {

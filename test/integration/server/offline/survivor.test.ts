@@ -15,7 +15,7 @@ import type { Tool } from '../../../../src/server/offline/tool.ts';
 import { markLostEntries, refuseLostEntries } from '../../../../src/server/wal/lost-entries.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+import { newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from '../../../unit/server/offline/harness.ts';
 
 const url = (name: string): string => `http://10.0.0.${name.slice(1)}:2380`;
 const initialCluster = ['m1', 'm2', 'm3'].map((name) => `${name}=${url(name)}`).join(',');

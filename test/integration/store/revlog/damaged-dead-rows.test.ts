@@ -5,7 +5,7 @@ import { CorruptError } from '../../../../src/store/backend.ts';
 import { isRow, rowMain } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { kvBytes, open, settle, tombstoneBytes } from './harness.ts';
+import { kvBytes, open, settle, tombstoneBytes } from '../../../unit/store/revlog/harness.ts';
 
 const dir = '/data/snap/db';
 const options = { verify: false, opensDamaged: true, segmentBytes: 1 << 20, checkpointBytes: 1 << 30, batchOps: 10_000 };

@@ -11,7 +11,7 @@ import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { heldMsMax } from '../../../../src/store/revlog/old-rows.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { keyOf, open, settle } from '../../store/revlog/harness.ts';
+import { keyOf, open, settle } from '../../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 class World {

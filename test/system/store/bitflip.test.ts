@@ -1,12 +1,12 @@
 // Rule F-9: every bit of a small data directory flipped. Each run ends refused, rebuilt, or with the same content; never with other content.
 import { describe, expect, it } from 'vitest';
-import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
-import { Model, compare, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
-import type { Op } from '../../../unit/store/revlog/harness.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { type Log, silentLog } from '../../../src/base/log.ts';
+import { MemoryDisk } from '../../../src/base/memory-disk.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { CorruptError } from '../../../src/store/backend.ts';
+import { Model, compare, drawOp, drive, open, settle, turns } from '../../unit/store/revlog/harness.ts';
+import type { Op } from '../../unit/store/revlog/harness.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
 type Image = Map<string, Uint8Array>;

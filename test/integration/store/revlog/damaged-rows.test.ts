@@ -6,7 +6,7 @@ import { CorruptError, type RowScan, type Version } from '../../../../src/store/
 import { keyValueFields, recordHeader, rowValue } from '../../../../src/store/revlog/format.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from './harness.ts';
+import { kvBytes, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
 
 const dir = '/data/snap/db';
 const last = 600;
