@@ -7,6 +7,7 @@ import { isRow, recordType, rowMain } from '../../../../src/store/revlog/format.
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { UnplacedDead } from '../../../../src/store/revlog/unplaced-dead.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { filesOf } from '../../../support/stored-stores.ts';
 import { kvBytes, open, settle, turns } from './harness.ts';
 
 const dir = '/data/snap/db';
@@ -252,6 +253,10 @@ describe('a read error that goes away', () => {
     expect([scan(rebuilt).rows, rebuilt.damagedAtOpen]).toEqual([left, []]);
   });
 
+  it('leaves that row dead in a stored sample', () => {
+    expect(scan(new Store(filesOf('index-3-unplaced-dead')).open()).rows).toEqual(left);
+  });
+
   it('does not hide that row from an earlier view', () => {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
@@ -286,7 +291,9 @@ describe('a read error that goes away', () => {
     await expect(store.snapshot(backend)).rejects.toMatchObject({ code: 'row-count' });
     await settle(store.clock, backend.defragment());
     await settle(store.clock, backend.close());
-    const rebuilt = store.openWithoutIndex();
+    // A member that refuses this store must do so at the next start, too.
+    store.openWithoutIndex().abandon();
+    const rebuilt = store.open();
     expect(rebuilt.damagedAtOpen).toHaveLength(1);
     await store.snapshot(rebuilt);
   });
