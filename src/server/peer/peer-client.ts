@@ -14,6 +14,11 @@ const idleMs = 4000;
  * both, members would give up every handshake just before its end, and find no leader.
  */
 const defaultHandshakeMs = 10_000;
+/**
+ * Forwarded requests of clients that are sent at a time; further ones wait. Each takes a connection,
+ * so a peer that hangs would otherwise cost this member all its descriptors.
+ */
+export const forwardedMax = 128;
 
 /** TLS options for connections. Read for each one, since certificates may change. */
 export interface PeerDialTls {
@@ -46,12 +51,19 @@ export interface AskOptions {
   readonly timeoutMs?: number | undefined;
   /** Longest answer, in bytes. */
   readonly bytesMax: number;
+  /** Whether this is a client's request, of which there may be any number: see `forwardedMax`. */
+  readonly isForwarded?: boolean;
 }
 
 export interface Answer {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly body: Buffer;
+}
+
+interface Forwarded {
+  send(): void;
+  fail(error: Error): void;
 }
 
 type Dialled = (error: Error | null, socket?: TLSSocket) => void;
@@ -142,6 +154,7 @@ export class PeerClient {
   readonly #plain: Agent;
   readonly #secure: TlsAgent;
   readonly #dialling = new Set<TLSSocket>();
+  readonly #forwarded = { sent: new Set<Forwarded>(), waiting: new Set<Forwarded>() };
 
   constructor(options: PeerClientOptions) {
     this.#options = options;
@@ -226,12 +239,18 @@ export class PeerClient {
   ask(options: AskOptions, done: (error: Error | undefined, answer: Answer | undefined) => void): { cancel(): void } {
     const url = this.url;
     let over = false;
-    let req: ClientRequest;
-    const finish = (error: Error | undefined, answer: Answer | undefined): void => {
-      if (over) return;
+    let req: ClientRequest | undefined;
+    const forwarded: Forwarded = { send: () => attempt(), fail: (error) => finish(error, undefined) };
+    const end = (): void => {
       over = true;
       timer?.cancel();
+      this.#forwarded.waiting.delete(forwarded);
+      if (this.#forwarded.sent.delete(forwarded)) this.#sendForwarded();
+    };
+    const finish = (error: Error | undefined, answer: Answer | undefined): void => {
+      if (over) return;
       if (error !== undefined) this.failed(url);
+      end();
       done(error, answer);
     };
     const timer =
@@ -239,7 +258,7 @@ export class PeerClient {
         ? undefined
         : new Limit(options.timeoutMs, () => {
             finish(new Error(`${options.method} ${url}${options.path}: timed out`), undefined);
-            req.destroy();
+            req?.destroy();
           });
     const attempt = (): void => {
       const body = options.body;
@@ -277,17 +296,31 @@ export class PeerClient {
       });
       current.end(body);
     };
-    attempt();
+    if (options.isForwarded === true) {
+      this.#forwarded.waiting.add(forwarded);
+      this.#sendForwarded();
+    } else attempt();
     return {
       cancel: () => {
-        over = true;
-        timer?.cancel();
+        end();
         req?.destroy();
       },
     };
   }
 
+  /** Sends the forwarded request that has waited longest, if the limit allows it. */
+  #sendForwarded(): void {
+    const { sent, waiting } = this.#forwarded;
+    if (sent.size >= forwardedMax) return;
+    const [next] = waiting;
+    if (next === undefined) return;
+    waiting.delete(next);
+    sent.add(next);
+    next.send();
+  }
+
   close(): void {
+    for (const request of [...this.#forwarded.waiting]) request.fail(new Error('the connections to the peer were closed'));
     this.#plain.destroy();
     this.#secure.destroy();
     for (const socket of this.#dialling) socket.destroy();

@@ -190,7 +190,7 @@ export function askRenewal(
   const body = LeaseKeepAliveRequest.encode({ ID: options.id });
   const headers = { 'Content-Type': 'application/protobuf' };
   client.ask(
-    { method: 'POST', path: '/leases', headers, body, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax },
+    { method: 'POST', path: '/leases', headers, body, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true },
     (_error, answer) => {
       const bad = leaseError(answer);
       if (bad !== undefined) return done(bad, 0);
@@ -218,6 +218,7 @@ export function askTimeToLive(
     body,
     timeoutMs: options.timeoutMs,
     bytesMax: leaseBytesMax,
+    isForwarded: true,
   };
   client.ask(ask, (_error, answer) => {
     const bad = leaseError(answer);
@@ -248,7 +249,7 @@ function leaseError(answer: { readonly status: number } | undefined): Status | u
 
 export function askPromotion(client: PeerClient, options: { readonly id: MemberId; readonly timeoutMs: number }, done: MemberDone): void {
   const path = `/members/promote/${BigInt.asUintN(64, options.id)}`;
-  client.ask({ method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
+  client.ask({ method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true }, (error, answer) => {
     const text = answer?.body.toString('utf8').trim() ?? '';
     switch (answer?.status) {
       case 200: {

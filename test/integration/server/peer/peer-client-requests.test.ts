@@ -3,7 +3,8 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { type AddressInfo, createServer as createNetServer, type LookupFunction, type Server as NetServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type Answer, type AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { type Answer, type AskOptions, forwardedMax, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { askRenewal, askTimeToLive } from '../../../../src/server/peer/questions.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -216,6 +217,42 @@ it('a close ends what is being dialled', async () => {
   client = new PeerClient({ urls: [url], dialMs: 60_000, handshakeMs: 20, lookup: () => undefined, tls });
   expect((await ask()).error).toBe('dial 127.0.0.1: TLS handshake timeout');
   silent.close();
+});
+
+describe('forwarded requests to a peer that hangs', () => {
+  const count = forwardedMax + 20;
+  let held: ServerResponse[];
+  let ended: number;
+
+  beforeEach(async () => {
+    [held, ended] = [[], 0];
+    answer = (request, response) => void (request.method === 'POST' ? held.push(response) : response.end('here'));
+    for (let i = 0; i < count / 2; i++) {
+      askRenewal(client, { id: 1n, timeoutMs: 60_000 }, () => ended++);
+      askTimeToLive(client, { id: 1n, withKeys: false, timeoutMs: 60_000 }, () => ended++);
+    }
+    await until('the first requests', () => held.length >= forwardedMax);
+  });
+
+  it('take a limited number of connections, delay no other request, and are all sent later', async () => {
+    expect((await ask()).error).toBeUndefined();
+    expect(sockets.size).toBe(forwardedMax + 1);
+    answer = (_request, response) => void response.end();
+    for (const response of held) response.end();
+    await until('all answers', () => ended === count);
+    expect(asked).toHaveLength(count + 1);
+  });
+
+  it('time out while they wait', async () => {
+    expect((await ask({ isForwarded: true, timeoutMs: 1 })).error).toMatch(/timed out$/);
+    expect(asked).toHaveLength(forwardedMax);
+  });
+
+  it('end with a close, and open no further connections', async () => {
+    client.close();
+    await until('all requests to end', () => ended === count);
+    expect(asked).toHaveLength(forwardedMax);
+  });
 });
 
 it('a close ends idle connections', async () => {
