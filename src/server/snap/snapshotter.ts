@@ -18,7 +18,6 @@ import type { Snapshot } from '../../raft/types.ts';
 import { removeInBackground, type Submit } from '../../store/files.ts';
 import { hex16 } from '../wal/format.ts';
 
-/** Names of received databases. */
 /** The directory with the files of a store that is still being received. */
 export const partialStoreName = 'tmp-store';
 /**
@@ -26,6 +25,7 @@ export const partialStoreName = 'tmp-store';
  * that it has stopped by filling the disk could not start again.
  */
 const resumeFreeBytesMin = 256 * 1024 * 1024;
+/** Names of received databases. */
 const databaseName = /^([0-9a-f]{16})\.snap\.db$/;
 
 export interface SnapshotName {
