@@ -90,12 +90,16 @@ export async function runServer(program: string, argv: readonly string[], env: N
   let stopping = false;
   try {
     const server = await discovered(described, { disk, log, env });
+    // Waiting for other members may take forever, so a stop does not wait for that.
+    let onWaitsForPeers = (): void => undefined;
+    const waitsForPeers = new Promise<void>((resolve) => (onWaitsForPeers = resolve));
     const starting = startServer({
       ...partsOf(server, { disk, log, runtime }),
       upgradesEtcd: called === 'etcd',
-      // Waiting for a leader may take forever, so the member must be able to stop meanwhile.
-      onBuilt(server) {
-        running = server;
+      onBuilt(built) {
+        running = built;
+        // A joining member has applied no membership yet.
+        if (server.initialCluster.size > 1 || built.member.cluster.members().length > 1) onWaitsForPeers();
       },
       onFatal(error) {
         if (error instanceof MemberRemoved) {
@@ -112,9 +116,8 @@ export async function runServer(program: string, argv: readonly string[], env: N
       stopping = true;
       const closing = closingFields(server);
       log.info('closing etcd server', closing);
-      // If the start takes long because no other member answers, just end the process, which is as
-      // safe as a crash.
-      await Promise.race([starting, new Promise((resolve) => setTimeout(resolve, startMsMax))]);
+      // If the member is not built in time, just end the process, which is as safe as a crash.
+      await Promise.race([starting, waitsForPeers, new Promise((resolve) => setTimeout(resolve, startMsMax))]);
       await running?.stop();
       log.info('closed etcd server', closing);
     });

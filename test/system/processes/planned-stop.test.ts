@@ -4,11 +4,12 @@ import { Client } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { oneMember } from '../../support/member.ts';
+import { freePorts, MemberProcess, oneMember, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 120_000 });
 
+const place = scratch();
 let member: Awaited<ReturnType<typeof oneMember>>;
 afterEach(() => member.remove());
 
@@ -42,6 +43,20 @@ it.each([
   await Promise.all(writers);
   expect(doubtful).toEqual([]);
   client.close();
+});
+
+it('does not wait for a quorum that it has never had', async () => {
+  const [clientPort = 0, peerPort = 0, otherPort = 0] = await freePorts(3);
+  const initialCluster = `default=http://127.0.0.1:${peerPort},other=http://127.0.0.1:${otherPort}`;
+  const waiting = new MemberProcess({ dataDir: `${place.dir}/data`, clientPort, peerPort, initialCluster });
+  member = Object.assign(waiting, { remove: async () => void (await waiting.stop('SIGKILL')) });
+  member.spawn();
+  await until('raft to start', () => member.log.includes('serving peer traffic'), 60_000);
+  const from = Date.now();
+  expect((await member.stop()).signal).toBe('SIGTERM');
+  expect(member.log).toContain('closed etcd server');
+  // A start that needs no other member gets 5 s.
+  expect(Date.now() - from).toBeLessThan(4_900);
 });
 
 it('sends a long answer to its end, and does not wait for a watch', async () => {
