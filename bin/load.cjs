@@ -79,36 +79,21 @@ function showName(program, args) {
   }
 }
 
-/** Whether the parent is part of the same job and ignores SIGHUP, as a script does that was started by `nohup`. Linux only. */
-function parentIgnoresHangup() {
-  try {
-    // The fields after the name: the process group is the third, the mask of ignored signals the 31st.
-    const fields = (pid) => readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1).split(' ');
-    const parent = fields(process.ppid);
-    return (BigInt(parent[30]) & 1n) === 1n && parent[2] === fields('self')[2];
-  } catch {
-    return false;
-  }
-}
-
 /**
- * Ignores SIGHUP where `nohup` asked for that. Node resets ignored signals before any script runs, so this goes by what else `nohup` leaves: no
- * terminal on any standard stream, and its name in `_`, or a parent that ignores the signal. A server needs only the first. Any other command
- * may hold a lock or a lease, which must not outlive the script that took it.
+ * Node forgets which signals the process was told to ignore. After `nohup`, whose programs have no terminal on any standard stream, the end of the
+ * terminal must not end the program. Commands that hold a lock or a lease undo this: `exitOnHangup` in src/commands/process/signals.ts.
  */
-function honorNohup(isServer) {
-  if ([0, 1, 2].some((fd) => isatty(fd))) return;
-  if (isServer || basename(process.env._ ?? '') === 'nohup' || parentIgnoresHangup()) process.on('SIGHUP', () => {});
+function outliveTerminal() {
+  if (![0, 1, 2].some((fd) => isatty(fd))) process.on('SIGHUP', () => {});
 }
 
 /** Runs the program that the name it was called by and the first argument ask for. `bundle` gives the exports of a file of dist/. */
 function start(bundle) {
   const program = basename(process.argv[1]).replace(/\.(js|mjs|cjs)$|-linux-(x64|arm64)$/, '');
   const args = process.argv.slice(2);
+  outliveTerminal();
   const serves = ['server', 'gateway', 'grpc-proxy'].includes(args[0]);
-  const isServer = program === 'etcd' || (program !== 'etcdctl' && program !== 'etcdutl' && serves);
-  honorNohup(isServer);
-  if (isServer) {
+  if (program === 'etcd' || (program !== 'etcdctl' && program !== 'etcdutl' && serves)) {
     showName(program, args);
     bundle('member.cjs').serve(program, args).catch(fail);
   } else bundle(toolFor(program, args)).runControl(program, args).catch(fail);

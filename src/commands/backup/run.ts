@@ -3,7 +3,7 @@ import type { CommandSpec } from '../cli/spec.ts';
 import { counted } from '../cli/words.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { stderr, stdout } from '../process/output.ts';
-import { outliveTerminal, stopSignal } from '../process/signals.ts';
+import { stopSignal } from '../process/signals.ts';
 import { byName } from '../util/snapshot.ts';
 import { removeMarks } from './marks.ts';
 import { clusterIdOf, takeSnapshot } from './members.ts';
@@ -244,7 +244,6 @@ export const run: CommandSpec = {
     }
     inv.readEnvironment();
     const key = await encryptionOf(inv, backups);
-    outliveTerminal();
     const stop = stopSignal();
     const options = { key, rules, stop, wholeEveryMs: flags.duration('whole-every'), make: true };
     if (flags.bool('continuous')) return (await continuously(inv, everyMs || baseEveryMs, options)) ? 0 : ExitCode.Error;

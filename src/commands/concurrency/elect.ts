@@ -4,7 +4,7 @@ import { Session } from '../../client/session.ts';
 import { badArgs } from '../process/exit.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { waitFailure } from '../cli/rpc-failure.ts';
-import { stopSignal } from '../process/signals.ts';
+import { exitOnHangup, stopSignal } from '../process/signals.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { toBytes } from '../text/quote.ts';
@@ -22,6 +22,7 @@ async function listen(inv: Invocation, name: string): Promise<void> {
 }
 
 async function campaign(inv: Invocation, name: string, proposal: string): Promise<void> {
+  exitOnHangup();
   const client = await inv.client();
   const session = await Session.create(client);
   const stop = stopSignal();

@@ -6,7 +6,7 @@ import type { Invocation } from '../cli/invocation.ts';
 import { runCommand } from '../process/child.ts';
 import { stderr } from '../process/output.ts';
 import { waitFailure } from '../cli/rpc-failure.ts';
-import { stopSignal, timerMsMax } from '../process/signals.ts';
+import { exitOnHangup, stopSignal, timerMsMax } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { fromBytes, quote, toBytes } from '../text/quote.ts';
 import { holdUntil } from './hold.ts';
@@ -68,6 +68,7 @@ export const lock: CommandSpec = {
   async run(inv) {
     const [name, ...words] = inv.args;
     if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
+    exitOnHangup();
     const client = await inv.client();
     let running = false;
     let stop: AbortSignal | undefined;

@@ -5,6 +5,7 @@ import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { stdout } from '../process/output.ts';
+import { exitOnHangup } from '../process/signals.ts';
 import { rpcFailure, rpcText } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { hex16 } from '../printers/simple.ts';
@@ -138,6 +139,7 @@ const keepAlive: CommandSpec = {
     const text = inv.onlyArg('lease keep-alive command needs lease ID as argument');
     const id = leaseIdOf(text);
     if (inv.flags.bool('once')) return renewOnce(inv, id);
+    exitOnHangup();
     const client = await inv.client();
     // The TTL is unknown until the first answer, so assume the command's timeout.
     const kept = client.keepLease(id, Math.max(1, inv.commandTimeoutMs / 1000));

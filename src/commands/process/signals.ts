@@ -1,4 +1,6 @@
 /** Waits for signals, for commands that must release something before they end. */
+import { fstatSync, readFileSync, readSync } from 'node:fs';
+import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { sameSignalMs } from '../../host/process.ts';
 
@@ -30,9 +32,34 @@ export function forgetSignals(): void {
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.removeAllListeners(name);
 }
 
-/** For commands that run as services: like a server, they ignore SIGHUP unless they have a terminal. */
-export function outliveTerminal(): void {
-  if (![0, 1, 2].some((fd) => isatty(fd))) process.on('SIGHUP', () => undefined);
+/**
+ * For commands that hold a lock or a lease, which must not outlive the script that took it. Without a terminal, the loader ignores SIGHUP,
+ * since Node hides whether `nohup` asked for that. These commands ignore it only if `nohup` has left another trace.
+ */
+export function exitOnHangup(): void {
+  if (basename(process.env['_'] ?? '') !== 'nohup' && !hasUnreadableInput() && !parentIgnoresHangup()) process.removeAllListeners('SIGHUP');
+}
+
+/** GNU `nohup` replaces a terminal on standard input by /dev/null, opened for writing. */
+function hasUnreadableInput(): boolean {
+  try {
+    if (!isatty(0) && fstatSync(0).isCharacterDevice()) readSync(0, new Uint8Array(1));
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EBADF';
+  }
+}
+
+/** Whether the parent is part of the same job and ignores SIGHUP, as a script does that was started by `nohup`. Linux only. */
+function parentIgnoresHangup(): boolean {
+  try {
+    // The fields after the name: the process group is the third, the mask of ignored signals the 31st.
+    const fields = (pid: number): string[] => readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
+    const parent = fields(process.ppid);
+    return (BigInt(parent[30] ?? 0) & 1n) === 1n && parent[2] === fields(process.pid)[2];
+  } catch {
+    return false;
+  }
 }
 
 export function aborted(signal: AbortSignal): Promise<void> {

@@ -2,7 +2,7 @@ import { clientOptions } from '../cli/client-options.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { tcpAddress } from '../process/daemon.ts';
 import { stderr, stdout } from '../process/output.ts';
-import { aborted, outliveTerminal, stopSignal } from '../process/signals.ts';
+import { aborted, stopSignal } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { isOrigin } from '../../base/origin.ts';
 
@@ -57,7 +57,6 @@ export const ui: CommandSpec = {
     if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused);
     stdout(`${served.url}\n`);
     if (process.stderr.isTTY === true) stderr('Open this address in a browser. Ctrl-C ends it.\n');
-    outliveTerminal();
     const stop = stopSignal();
     await aborted(stop);
     await served.close();

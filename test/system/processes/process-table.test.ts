@@ -56,12 +56,17 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
   });
 
   it.each([
-    ['nohup', '"$(command -v nohup)" "$@" & echo $!; wait'],
-    ['a script that ignores it', 'trap "" HUP; "$@" & echo $!; wait'],
-  ])('is ignored by a command that was started by %s', async (_, script) => {
+    ['a watch that nohup started without a trace', 'env -u _ nohup "$@" watch a'],
+    ['a lock that nohup started', '"$(command -v nohup)" "$@" lock b -- "$@" watch a'],
+    ['a lock that nohup started from a terminal', 'env -u _ nohup "$@" lock b -- "$@" watch a 0>/dev/null'],
+    ['a lock of a script that ignores it', 'trap "" HUP; "$@" lock b -- "$@" watch a'],
+  ])('is ignored by %s', async (_, command) => {
     const member = await oneMember();
     const words = [process.execPath, program, '--endpoints', member.endpoint];
-    const shell = spawn('bash', ['-c', script, 'bash', ...words, 'watch', 'a'], { stdio: ['ignore', 'pipe', 'ignore'], detached: true });
+    const shell = spawn('bash', ['-c', `${command} & echo $!; wait`, 'bash', ...words], {
+      stdio: ['ignore', 'pipe', 'ignore'],
+      detached: true,
+    });
     let said = '';
     shell.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
     try {
@@ -70,6 +75,7 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
       process.kill(Number.parseInt(said), 'SIGHUP');
       execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'after']);
       await until('the next event', () => said.includes('after'));
+      expect(shell.exitCode).toBeNull();
     } finally {
       if (shell.pid !== undefined) process.kill(-shell.pid, 'SIGKILL');
       await member.remove();
