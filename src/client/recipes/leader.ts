@@ -17,7 +17,8 @@ const knownOptions = { ...waitOptions, ttlSeconds: true, value: true } as const 
 
 /**
  * Campaigns in the election `name`, and runs `job` while this process is the leader. When the leadership is lost, the job's signal fires;
- * once the job has ended, the process campaigns again. Outages are waited out, also those that make the job throw.
+ * once the job has ended, the process campaigns again. Outages are waited out, also those that make the job throw. The signal also
+ * fires when the job ends, to stop any work that it has left running.
  *
  *   await runAsLeader(client, 'scheduler', async (signal, token) => {
  *     while (!signal.aborted) await scheduleNext({ signal, fencingToken: token });
@@ -42,16 +43,21 @@ export async function runAsLeader(
   await withSessions(client, options, async (session) => {
     const election = new Election(session, prefix);
     await election.campaign(value, { signal: options.signal });
-    const { signal, release } = either(election.lost, options.signal);
+    const ended = new AbortController();
+    const { signal } = either(election.lost, options.signal, ended.signal);
     // Reading `lost` again checks the lease's deadline, which a paused process may have missed.
     const isOver = (): boolean => election.lost.aborted || signal.aborted;
     try {
       if (!isOver()) await job(signal, election.revision);
       return isOver() ? 'again' : 'done';
     } catch (error) {
-      return isOver() || isOutage(error) ? 'again' : { error };
+      if (isOver()) return 'again';
+      // `withSessions` pauses, so that a job that fails at once does not flood the cluster with campaigns.
+      if (isOutage(error)) throw error;
+      return { error };
     } finally {
-      release();
+      // Work that the job has left running must stop before another process leads.
+      ended.abort();
     }
   });
 }

@@ -68,7 +68,8 @@ export async function runPeriodically(
   await withSessions(client, options, async (session) => {
     const mutex = new Mutex(session, key);
     await mutex.lock({ signal: options.signal });
-    const { signal, release } = either(mutex.lost, options.signal);
+    const ended = new AbortController();
+    const { signal } = either(mutex.lost, options.signal, ended.signal);
     try {
       return await runWhileHeld(client, key, mutex, options, task, signal);
     } catch (error) {
@@ -76,7 +77,8 @@ export async function runPeriodically(
       if (signal.aborted) return 'again';
       throw error;
     } finally {
-      release();
+      // Work that a failed task has left running must stop before another process takes over.
+      ended.abort();
     }
   });
 }

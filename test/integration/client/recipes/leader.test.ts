@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { errors, RpcError, runAsLeader } from '../../../../src/client/index.ts';
+import { errors, RpcError, runAsLeader, runPeriodically } from '../../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../../src/testing/index.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -46,6 +46,20 @@ it('resigns when the job returns or throws, and runs it again after an outage', 
   expect(runs).toBe(2);
   await expect(runAsLeader(cluster.client, 'job', () => Promise.reject(new RangeError()))).rejects.toThrow(RangeError);
   expect(await cluster.client.list('job/')).toEqual([]);
+});
+
+it('stops the work that a job has left running, and pauses before it runs a failed job again', async () => {
+  const runs: { signal: AbortSignal; at: number }[] = [];
+  await runAsLeader(cluster.client, 'job', (signal) => {
+    if (runs.push({ signal, at: performance.now() }) === 1) throw new RpcError(errors.noLeader);
+  });
+  expect(runs.map(({ signal }) => signal.aborted)).toEqual([true, true]);
+  expect(runs[1]!.at - runs[0]!.at).toBeGreaterThan(400);
+});
+
+it('stops the work that a failed periodic task has left running', async () => {
+  const failing = runPeriodically(cluster.client, 'task', { everyMs: 1 }, ({ signal }) => Promise.reject(new Error('', { cause: signal })));
+  await expect(failing).rejects.toMatchObject({ cause: { aborted: true } });
 });
 
 it('refuses wrong arguments', async () => {
