@@ -5,6 +5,9 @@
  * after the view's revision, and their number is the same, the contents also hold for the read's revision. This works with every etcd, and
  * through proxies. It is used after each reconnect, and while somebody waits for a revision.
  *
+ * After a reconnect, the cluster may be one that was restored from a backup, where the same revisions stand for other changes. So the view
+ * opens its watch again only if the store still has its contents at its revision.
+ *
  * Whatever else goes wrong (a compaction, a restored cluster, a refused watch) has one remedy: read the prefix again, and apply the
  * differences as one change.
  */
@@ -57,13 +60,10 @@ export class Follower<T> {
   readonly #signal: AbortSignal;
   /** Undefined while the prefix is read. */
   #watcher: Watcher | undefined;
-  /**
-   * - `current`: the watch has run without interruption since the view was last known to be current.
-   * - `disconnected`: the watch is being opened again.
-   * - `reconnected`: it is open; the store's revision is still unknown.
-   * - a number: the view is current again when it reaches this revision.
-   */
-  #state: 'current' | 'disconnected' | 'reconnected' | number = 'current';
+  /** The mod revision of each key. */
+  #modRevisions = new Map<string, number>();
+  /** The view is stale until it reaches this revision. Infinity from the loss of the watch until the store's revision is known. */
+  #currentAt = 0;
   #isChecking = false;
 
   constructor(source: ViewSource, range: KeyRange, contents: Contents<T>, events: FollowerEvents<T>, signal: AbortSignal) {
@@ -78,8 +78,9 @@ export class Follower<T> {
   async load(): Promise<void> {
     for (;;) {
       try {
-        const { updates, revision } = await this.#readAll();
-        this.#state = 'current';
+        const { updates, modRevisions, revision } = await this.#readAll();
+        this.#modRevisions = modRevisions;
+        this.#currentAt = 0;
         return this.#advance(updates, revision);
       } catch (error) {
         if (!(error instanceof EtcdError) || error.reason !== 'compacted') throw error;
@@ -90,11 +91,14 @@ export class Follower<T> {
   /** Call this after `load`. Resolves when the signal fires or the client is closed. */
   async follow(): Promise<void> {
     let pause = pauseMs;
-    for (let isLoaded = true; !this.#isOver; isLoaded = false) {
+    let next: 'watch' | 'resume' | 'load' = 'watch';
+    while (!this.#isOver) {
       const began = performance.now();
       try {
-        if (!isLoaded) await this.load();
-        await this.#applyWatch();
+        if (next === 'resume' && !(await this.#tryResume())) next = 'load';
+        if (next === 'load') await this.load();
+        next = 'load';
+        if ((await this.#applyWatch()) === 'interrupted') next = 'resume';
         if (!this.#isOver) this.#events.setStale(true);
       } catch (error) {
         if (!this.#isOver) this.#events.setStale(true, error as Error);
@@ -127,40 +131,60 @@ export class Follower<T> {
   }
 
   get #needsCheck(): boolean {
-    if (this.#isOver || this.#watcher === undefined || this.#state === 'disconnected') return false;
-    return this.#state !== 'current' || this.#events.isAwaited();
+    if (this.#isOver || this.#watcher === undefined || this.#currentAt === Infinity) return false;
+    return this.revision < this.#currentAt || this.#events.isAwaited();
+  }
+
+  /** Whether the store has the view's contents at its revision, as far as the number of keys and the newest of them show. */
+  async #tryResume(): Promise<boolean> {
+    let newest = 0;
+    for (const modRevision of this.#modRevisions.values()) newest = Math.max(newest, modRevision);
+    let answer: GetAnswer;
+    try {
+      answer = await this.#read({ revision: this.revision, minModRevision: newest, limit: pageKeys });
+    } catch (error) {
+      if (error instanceof EtcdError && (error.reason === 'compacted' || error.reason === 'futureRev')) return false;
+      throw error;
+    }
+    const { kvs, count, header } = answer;
+    const { stored } = this.#contents;
+    const isKnown = ({ key, value, modRevision }: GetAnswer['kvs'][number]): boolean =>
+      this.#modRevisions.get(decodeKey(key)) === modRevision && stored.get(decodeKey(key)) === value.toString('latin1');
+    if (count !== stored.size || (count > 0 && kvs.length === 0) || !kvs.every(isKnown)) return false;
+    this.#currentAt = header.revision;
+    this.#advance([], this.revision);
+    return true;
   }
 
   async #compare(): Promise<'equal' | 'behind' | 'restored'> {
-    const [revision, watcher, state, count] = [this.revision, this.#watcher, this.#state, this.#contents.stored.size];
+    const [revision, watcher, count] = [this.revision, this.#watcher, this.#contents.stored.size];
     const answer = await this.#read({ minModRevision: revision + 1, limit: 1, keysOnly: true });
     const storeRevision = answer.header.revision;
     if (storeRevision < revision) return 'restored';
     if (this.#watcher !== watcher) return 'behind';
-    if (state === 'reconnected' && this.#state === state) this.#state = storeRevision;
     const isEqual = answer.kvs.length === 0 && answer.count === count && this.revision === revision;
     this.#advance([], isEqual ? storeRevision : this.revision);
     return isEqual ? 'equal' : 'behind';
   }
 
-  async #readAll(): Promise<{ readonly updates: Update<T>[]; readonly revision: number }> {
+  async #readAll(): Promise<{ readonly updates: Update<T>[]; readonly modRevisions: Map<string, number>; readonly revision: number }> {
     const updates: Update<T>[] = [];
-    const missing = new Set(this.#contents.stored.keys());
+    const modRevisions = new Map<string, number>();
     let revision = 0;
     for (let key: Uint8Array | undefined = this.#range.key; key !== undefined;) {
       const { kvs, more, header }: GetAnswer = await this.#read({ key, revision, limit: pageKeys });
       revision ||= header.revision;
       for (const kv of kvs) {
         const name = decodeKey(kv.key);
-        missing.delete(name);
+        modRevisions.set(name, kv.modRevision);
         const update = this.#contents.parse(name, kv.value);
         if (update !== undefined) updates.push(isPromise(update) ? await update : update);
       }
       const last = kvs.at(-1);
       key = more && last !== undefined ? keyAfter(last.key) : undefined;
     }
-    for (const key of missing) updates.push({ kind: 'delete', key });
-    return { updates, revision };
+    for (const key of this.#contents.stored.keys()) if (!modRevisions.has(key)) updates.push({ kind: 'delete', key });
+    return { updates, modRevisions, revision };
   }
 
   #read(request: object): Promise<GetAnswer> {
@@ -168,20 +192,20 @@ export class Follower<T> {
     return this.#source.connection.call(KV.range, { ...this.#range, ...request }, options) as Promise<GetAnswer>;
   }
 
-  /** Resolves when the watch is cancelled. @throws why it failed */
-  async #applyWatch(): Promise<void> {
+  /** Resolves when the watch is cancelled, or has lost its stream. @throws why it failed */
+  async #applyWatch(): Promise<'cancelled' | 'interrupted'> {
     const watcher = this.#source.watchRange(this.#range, { startRevision: this.revision + 1, signal: this.#signal });
     watcher.onInterrupted = () => {
-      this.#state = 'disconnected';
+      this.#currentAt = Infinity;
       this.#events.setStale(true);
+      // Not at once: the client first records that the member has failed.
+      queueMicrotask(() => watcher.cancel());
     };
-    watcher.onCreated = () => {
-      if (this.#state === 'disconnected') this.#state = 'reconnected';
-      void this.check();
-    };
+    watcher.onCreated = () => void this.check();
     this.#watcher = watcher;
     try {
       for await (const { events } of watcher) await this.#applyEvents(events);
+      return this.#currentAt === Infinity ? 'interrupted' : 'cancelled';
     } finally {
       this.#watcher = undefined;
     }
@@ -192,6 +216,8 @@ export class Follower<T> {
     let updates: Update<T>[] = [];
     for (const [i, { type, kv }] of events.entries()) {
       const key = decodeKey(kv.key);
+      if (type === EventType.DELETE) this.#modRevisions.delete(key);
+      else this.#modRevisions.set(key, kv.modRevision);
       const update = type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
       if (update !== undefined) updates.push(isPromise(update) ? await update : update);
       if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
@@ -204,8 +230,7 @@ export class Follower<T> {
   #advance(updates: readonly Update<T>[], revision: number): void {
     if (this.#signal.aborted) return;
     this.revision = revision;
-    if (typeof this.#state === 'number' && revision >= this.#state) this.#state = 'current';
     this.#events.advance(updates, revision);
-    if (this.#state === 'current') this.#events.setStale(false);
+    if (revision >= this.#currentAt) this.#events.setStale(false);
   }
 }

@@ -1,6 +1,6 @@
 import { type } from 'arktype';
 import * as v from 'valibot';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { type Client, Code, InvalidValueError, op, type ViewChange, withNamespace } from '../../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../../src/testing/index.ts';
@@ -98,6 +98,18 @@ it('is stale while its member is down, and recovers from a compaction with one c
   expect(log).toEqual([true, ['c/changed=2', 'c/new=3', 'c/deleted=undefined'], false]);
 });
 
+it('catches up one transaction at a time after a reconnect', async () => {
+  for (const key of ['c/a', 'c/b', 'c/b']) await put(key, '0');
+  const log: unknown[] = [];
+  const view = await cluster.connect({ member: 'm1' }).view('c/', { onChange: ({ changes }) => log.push(changes[0]?.value) });
+  await view.waitFor((await client.delete('c/b')).header.revision);
+  await cluster.stop('m1');
+  for (const value of ['1', '2']) await put('c/a', value);
+  await cluster.start('m1');
+  await until(() => !view.stale);
+  expect(log).toEqual([undefined, '1', '2']);
+});
+
 it('is current again after a reconnect without changes', async () => {
   const log: boolean[] = [];
   await client.view('c/', { onStale: (stale) => log.push(stale) });
@@ -107,21 +119,27 @@ it('is current again after a reconnect without changes', async () => {
   expect(log).toEqual([true, false]);
 });
 
-it('starts over when the cluster was replaced by one at an earlier revision', async () => {
+it.each([
+  ['an earlier revision', 0],
+  ['the same revision', 5],
+  ['a later revision', 9],
+])('starts over when the cluster was replaced by one at %s', async (_, writes) => {
   const other = await startCluster({ members: 1 });
-  await other.client.put('c/restored', '1');
-  for (let i = 0; i < 5; i++) await put('c/lost', String(i));
+  onTestFinished(() => other.close());
+  await other.client.put('c/a', 'restored');
+  for (let i = 0; i < writes; i++) await other.client.put('elsewhere', '');
+  for (let i = 0; i < 5; i++) await put('c/a', String(i));
   const [before, after] = [cluster, other].map((c) => c.connect().connection);
   let current = before!;
   const layer = new Proxy(before!, { get: (_, name: keyof typeof current) => bind(current, current[name]) });
-  const view = await new (client.constructor as typeof Client)(layer).view('c/');
-  await view.waitFor(await put('c/lost', 'last'));
+  const log: boolean[] = [];
+  const view = await new (client.constructor as typeof Client)(layer).view('c/', { onStale: (stale) => log.push(stale) });
+  await view.waitFor(await put('c/a', 'lost'));
   current = after!;
   await cluster.dropConnections();
-  await until(() => view.get('c/restored') === '1');
-  expect([view.size, view.revision, view.stale]).toEqual([1, 2, false]);
+  await until(() => log.includes(false));
+  expect([[...view], view.revision]).toEqual([[['c/a', 'restored']], 2 + writes]);
   view.close();
-  await other.close();
 });
 const bind = (self: object, value: unknown): unknown => (typeof value === 'function' ? value.bind(self) : value);
 
