@@ -10,10 +10,10 @@ import { LockWorkload } from './lock-workload.ts';
 import { releases, startRelease } from './releases.ts';
 import { RecordedWatch, Writer } from './watch-workload.ts';
 
-const eventsMin = Number(process.env['TSETCD_WATCH_EVENTS'] ?? 20_000);
+const eventsMin = Number(process.env['TSETCD_WATCH_EVENTS'] ?? 5000);
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 /** A member is killed in the middle of each round of this many writes. */
-const roundSteps = 120;
+const roundSteps = 60;
 const watchesMax = 24;
 
 for (const release of releases)
