@@ -36,7 +36,7 @@ interface Assembly {
 const two32 = 4294967296;
 
 /** Made once for all copiers of a thread. */
-let shared: { readonly module: object; readonly tables: Int32Array } | undefined;
+let compiled: { readonly module: object; readonly tables: Int32Array } | undefined;
 
 export class RowCopier {
   /** The caller fills this with bytes of a file, and then copies rows from it. */
@@ -63,14 +63,14 @@ export class RowCopier {
   }
 
   private constructor({ Module, Instance }: Assembly) {
-    shared ??= { module: new Module(Buffer.from(rowCopyWasm, 'base64')), tables: makeCrc32cTables(tableCount) };
-    const { memory, copyRow, crc } = new Instance(shared.module).exports as Exports;
+    compiled ??= { module: new Module(Buffer.from(rowCopyWasm, 'base64')), tables: makeCrc32cTables(tableCount) };
+    const { memory, copyRow, crc } = new Instance(compiled.module).exports as Exports;
     this.#copyRow = copyRow;
     this.#crc = crc;
     this.#memory = Buffer.from(memory.buffer);
     this.input = this.#memory.subarray(inputAt, outputAt);
     this.inputView = new DataView(memory.buffer, inputAt, copierInputBytes);
-    new Int32Array(memory.buffer, 0, tableCount * 256).set(shared.tables);
+    new Int32Array(memory.buffer, 0, tableCount * 256).set(compiled.tables);
   }
 
   /**
