@@ -2,7 +2,7 @@
  * Parses YAML, and so JSON. In a file of its own, so that the parser is loaded only with a config
  * file.
  */
-import { parseAllDocuments, type Tags } from 'yaml';
+import { type Document, isScalar, parseAllDocuments, type Tags, visit } from 'yaml';
 
 /**
  * Parses as etcd does, by YAML 1.1: `yes` and `on` are booleans, `0600` is octal, the last of
@@ -15,7 +15,23 @@ export function parseYamlText(text: string): unknown {
   if (document === undefined) return null;
   const bad = document.errors[0];
   if (bad !== undefined) throw new Error(bad.message.split('\n')[0] ?? 'bad document');
+  checkNames(document, text);
   return document.toJS() as unknown;
+}
+
+/**
+ * Go's parser refuses a name that spans lines. In JSON, a `//` comment and the next line would be
+ * such a name, and that line's setting would be lost.
+ */
+function checkNames(document: Document, text: string): void {
+  visit(document, {
+    Pair(_, { key, value }) {
+      const [start = 0, end = 0] = (isScalar(key) && key.range) || [];
+      if (value === null || !text.slice(start, end).includes('\n')) return;
+      const line = text.slice(0, start).split('\n').length;
+      throw new Error(`line ${line}: did not find expected ',' or '}': a name spans several lines; begin a comment with #`);
+    },
+  });
 }
 
 /**

@@ -292,6 +292,7 @@ describe('a config file', () => {
 
   it.each([
     [': : x', 'error converting YAML to JSON: yaml: '],
+    ['{\n  "name": "a", // first\n  "data-dir": "/d"\n}', "error converting YAML to JSON: yaml: line 2: did not find expected ',' or '}'"],
     ['name: 5', 'cannot unmarshal number into Go struct field configYAML.Config.name of type string'],
     [
       'watch-progress-notify-interval: 10s',
