@@ -4,6 +4,7 @@
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { fileText } from '../../base/file-text.ts';
 import { placeFile } from '../../host/place-file.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { ioText } from '../process/io-text.ts';
@@ -89,22 +90,25 @@ export function readContexts(env: NodeJS.ProcessEnv): Contexts {
   const file = contextsFile(env);
   if (file === undefined) return none;
   const wrong = (why: string): CommandError => new CommandError(ExitCode.IO, `contexts: ${file}: ${why}`);
-  let text: string;
+  let bytes: Uint8Array;
   try {
     const stat = statSync(file, { throwIfNoEntry: false });
     if (stat === undefined) return none;
     if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('no file of contexts');
     if ((stat.mode & 0o022) !== 0) throw wrong('others may write to it: chmod 600 mends that');
-    text = readFileSync(file, 'utf8');
+    bytes = readFileSync(file);
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw new CommandError(ExitCode.IO, `contexts: ${ioText(error)}`);
   }
   let whole: unknown;
+  let text = '';
   try {
-    whole = JSON.parse(text.replace(/^\ufeff/, ''));
+    text = fileText(bytes);
+    whole = JSON.parse(text);
   } catch (error) {
-    throw wrong((error as Error).message);
+    const inLine = (_: string, at: string): string => `in line ${text.slice(0, Number(at)).split('\n').length}`;
+    throw wrong((error as Error).message.replace(/at position (\d+).*/, inLine));
   }
   if (!isRecord(whole) || !isRecord(whole['contexts'])) throw wrong('no file of contexts');
   const all = new Map<string, Context>();

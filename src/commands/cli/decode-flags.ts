@@ -1,5 +1,6 @@
 /** `--decode` and its related flags, for all commands that show values. */
 import { readFileSync } from 'node:fs';
+import { markedEncoding } from '../../base/file-text.ts';
 import type { Decode, Decoded } from '../../decode/values.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { ioText } from '../process/io-text.ts';
@@ -46,7 +47,8 @@ export async function decodeOf(flags: Flags): Promise<Decode | undefined> {
   const { decoderOf, forms, isForm, ProtoError } = await import('../../decode/values.ts');
   if (!isForm(form)) throw new CommandError(ExitCode.BadFeature, `--decode knows no ${form}: give ${forms.join(', ')}`);
   try {
-    const schema = file === '' ? '' : readFileSync(file, 'utf8');
+    const bytes = file === '' ? new Uint8Array(0) : readFileSync(file);
+    const schema = new TextDecoder(markedEncoding(bytes) ?? 'utf-8').decode(bytes);
     return decoderOf(form, { schema, type: flags.string('proto-type') || undefined });
   } catch (error) {
     if (error instanceof ProtoError) throw badArgs(`${file}: ${error.message}`);

@@ -52,6 +52,12 @@ async function edited(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array>
   return readFileSync(file);
 }
 
+const hasMark = (text: Uint8Array): boolean => text[0] === 0xef && text[1] === 0xbb && text[2] === 0xbf;
+
+/** Removes a byte order mark that the editor has added. */
+const withoutNewMark = (saved: Uint8Array, before: Uint8Array): Uint8Array =>
+  hasMark(saved) && !hasMark(before) ? saved.subarray(3) : saved;
+
 /** Converts the edited text to the new value. @throws CommandError */
 function valueOf(changed: Uint8Array, before: Uint8Array, form: Editable | undefined): Uint8Array {
   if (form === undefined) return endedAs(before, changed);
@@ -101,7 +107,7 @@ export const edit: CommandSpec = {
       chmodSync(dir, 0o700);
       writeFileSync(file, before, { mode: 0o600 });
       try {
-        const changed = await edited(inv.program.env, file);
+        const changed = withoutNewMark(await edited(inv.program.env, file), before);
         const newValue = equalBytes(changed, before) ? value : valueOf(changed, before, form);
         if (equalBytes(newValue, value)) stderr('nothing was changed\n');
         else await writeSeen(inv, { key, value: newValue, ignoreLease: kv !== undefined }, kv?.modRevision ?? 0);

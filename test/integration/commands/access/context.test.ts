@@ -106,6 +106,7 @@ describe('the file', () => {
     ['{"contexts":{"a":{"endpoint":"x"}}}', 0o600, 'unknown setting "endpoint"'],
     ['{"contexts":{"a":{"endpoints":1}}}', 0o600, '"endpoints" is no text'],
     ['{', 0o600, 'JSON'],
+    ['{\n"contexts": {\n// mine\n}}', 0o600, 'in line 3'],
     [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'no file of contexts'],
   ])('%.40s (%o) is refused', async (text, mode, why) => {
     write(text, mode);
@@ -118,6 +119,12 @@ describe('the file', () => {
   it('may begin with a byte order mark; an empty name is none in use', async () => {
     write('\ufeff{"current":"","contexts":{"a":{"discovery-srv":"example.org"}}}');
     expect(await context('list')).toBe('  a\texample.org\n');
+  });
+
+  it('may be UTF-16', async () => {
+    write('');
+    writeFileSync(file, Buffer.from('\ufeff{"contexts":{"a":{"endpoints":"x:1"}}}', 'utf16le'));
+    expect(await context('list')).toBe('  a\tx:1\n');
   });
 
   it('lies below HOME where XDG says nothing that counts', async () => {

@@ -1,9 +1,10 @@
 // Mistakes that people make on the command line: what happens, and who gets a hint.
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { endpointMistake } from '../../../../src/commands/cli/explain.ts';
 import { Desk } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/scratch.ts';
 import { top } from '../../../support/member.ts';
 
 let desk: Desk;
@@ -83,4 +84,21 @@ it.each([
   const { code } = await desk.run(line.split(' '));
   const rows = readFileSync(join(top, 'docs/errors.md'), 'utf8').split('\n');
   expect(rows.find((row) => row.startsWith(`| ${code} |`))).toContain(words);
+});
+
+describe('files from Windows', () => {
+  const { dir } = scratch();
+
+  it('edit does not store a byte order mark that the editor adds', async () => {
+    writeFileSync(join(dir, 'saved'), '\ufeffnew');
+    await desk.put({ marked: 'old' });
+    await desk.ok(['edit', 'marked'], { env: { PATH: process.env['PATH'], EDITOR: `cp '${join(dir, 'saved')}'` } });
+    expect(await desk.pairs('marked')).toEqual({ marked: 'new' });
+  });
+
+  it('--proto-file may be UTF-16', async () => {
+    writeFileSync(join(dir, 'a.proto'), Buffer.from('\ufeffsyntax = "proto3";\r\nmessage A { string name = 1; }\r\n', 'utf16le'));
+    await desk.put({ proto: '\n\x01x' });
+    expect(await desk.ok(['get', 'proto', `--proto-file=${join(dir, 'a.proto')}`])).toContain('name: x');
+  });
 });
