@@ -48,7 +48,8 @@ export class YamlConverter {
     this.#chars += valueChars;
     let content: unknown = null;
     if (isScalar(node)) {
-      content = node.value;
+      // JSON has no dates or bytes, so these stay as they were written.
+      content = node.value instanceof Date || node.value instanceof Uint8Array ? node.source : node.value;
       this.#chars += node.source?.length ?? 0;
     } else if (isSeq(node)) content = node.items.map((item) => this.#content(item, depth + 1));
     else if (isMap(node)) content = this.#map(node.items, depth + 1);

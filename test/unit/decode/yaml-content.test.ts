@@ -20,3 +20,7 @@ it('many keys and aliases take linear time, not minutes', () => {
   const text = Array.from({ length: 10_000 }, (_, i) => `a${i}: &a${i} v\nb${i}: *a${i}\n`).join('');
   expect((parseYaml(text) as Map<string, string>).size).toBe(20_000);
 });
+
+it('dates and bytes stay as they were written', () => {
+  expect(parseYaml('%YAML 1.1\n---\n[2020-01-01, !!binary aGk=]\n')).toEqual(['2020-01-01', 'aGk=']);
+});
