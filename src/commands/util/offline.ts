@@ -6,6 +6,7 @@ import { RealClock } from '../../host/real-clock.ts';
 import { RealDisk } from '../../host/real-disk.ts';
 import { hostResolver } from '../../server/peer/resolve-host.ts';
 import type { Progress, Tool } from '../../server/offline/tool.ts';
+import { escapesControls, stderr } from '../process/output.ts';
 
 /**
  * Opened once, since a long-running command may use tools many times, and each opening could take a
@@ -13,13 +14,16 @@ import type { Progress, Tool } from '../../server/offline/tool.ts';
  */
 let standardError: Sink | undefined;
 
+/** Paths and names in the log must stay text on a terminal, like all other output. */
+const terminal: Sink = { write: stderr, flush: () => undefined, close: () => undefined };
+
 /**
  * Creates the environment for a tool: the real disk, and a log to standard error as in etcdutl.
  * @param dataDir  its owner also gets what root creates; empty: the owner of each parent directory
  */
 export function realTool(lockTimeoutMs: number, progress?: (done: Progress) => void, dataDir?: string): Tool {
   spareAddresses();
-  const sinks = [(standardError ??= openSink('stderr'))];
+  const sinks = [escapesControls(2) ? terminal : (standardError ??= openSink('stderr'))];
   const log = (level: 'info' | 'warn'): ReturnType<typeof createLog> => createLog({ level, format: 'console', wholeSeconds: true, sinks });
   const clock = new RealClock();
   return {

@@ -1,10 +1,13 @@
 // What all commands that print data have in common: the output flags, and no control characters on a terminal.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
 import { root } from '../../../../src/commands/client-commands.ts';
+import { ExitCode } from '../../../../src/commands/process/exit.ts';
+import { utilRoot } from '../../../../src/commands/util-commands.ts';
 import { Desk } from '../../../support/command-line.ts';
+import { freePorts } from '../../../support/member.ts';
 import { scratch } from '../../../support/scratch.ts';
 
 const { dir } = scratch();
@@ -13,6 +16,7 @@ const evil = '\x1b]0;TITLE\x07\x1b[8m\r\b\x7f\u009d0;TITLE\u009b2J';
 const key = `evil/${evil}`;
 /** CBOR for {kind: Widget}. */
 const widget = Buffer.from('\xd9\xd9\xf7\xa1\x44kind\x46Widget', 'latin1');
+const peerUrls = `--peer-urls=http://127.0.0.1:${(await freePorts(1))[0]}`;
 let desk: Desk;
 let lease = '';
 
@@ -69,20 +73,37 @@ describe('a command that prints values', () => {
   });
 });
 
+/** The names of all commands below one that do something. */
+function commandNames(spec: CommandSpec, above = ''): string[] {
+  return (spec.commands ?? []).flatMap((command) => {
+    const { commands } = above + command.name === 'util' ? utilRoot : command;
+    return commands === undefined ? [above + command.name] : commandNames({ ...command, commands }, `${above}${command.name} `);
+  });
+}
+
 describe('on a terminal', () => {
   const formats = ['simple', 'json', 'jsonl', 'yaml', 'csv', 'grid', 'table', 'fields', 'protobuf', 'template={{json .}}'];
+  const files = join(dir, evil.replaceAll(';', ''));
+  const [snapshot, restored, from] = [join(files, 'snapshot.db'), join(files, 'restored'), `--from=${backups}`];
+  const env = { XDG_CONFIG_HOME: dir, EDITOR: 'true', PATH: process.env['PATH'] };
+  beforeAll(() => void mkdirSync(files));
 
-  async function expectText(words: readonly string[]): Promise<string> {
-    const { out, err } = await desk.run(words, { terminal: true, stdin: `\nget evil/ --prefix\n\n\n` });
+  async function expectText(words: readonly string[]): Promise<{ readonly text: string; readonly code: number | null }> {
+    const line = desk.start(words, { terminal: true, env, stdin: `\nget evil/ --prefix\n\n\n` });
+    // These two hold their key until they are interrupted.
+    if (/^(elect|lock)$/.test(words[0] ?? '')) await line.says('\n').then(() => line.interrupt());
+    const { out, err, code } = await line.done;
     const all = Buffer.concat([out, err]);
     // A stray byte of the C1 range is not valid UTF-8.
     expect(all.toString('latin1').includes('\x9b2J') || /[^\P{Cc}\n\t]/u.test(all.toString()), JSON.stringify([words, String(all)])).toBe(
       false,
     );
-    return all.toString();
+    return { text: all.toString(), code };
   }
 
-  it.each<readonly string[]>([
+  type Line = readonly [command: string, ...args: string[]];
+  /** Run in every format. Their output must contain the data. */
+  const listing: readonly Line[] = [
     ['get', 'evil/', '--prefix'],
     ['get', 'evil/', '--prefix', '--decode=auto'],
     ['get', key, '--raw'],
@@ -101,31 +122,128 @@ describe('on a terminal', () => {
     ['rollback', 'evil/', '--to=1', '--dry-run'],
     ['import', join(dir, 'file.json'), '--dry-run'],
     ['apply', '-f', join(dir, 'file.json'), '--dry-run'],
-    ['lease', 'timetolive', 'LEASE', '--keys'],
-    ['member', 'list'],
-    ['user', 'list'],
-    ['user', 'get', evil, '--detail'],
-    ['role', 'list'],
-    ['role', 'get', evil],
-    ['backup', 'show', 'evil/', `--from=${backups}`],
-  ])('data stays text in every format: %s %#', async (...line) => {
-    const words = line.map((word) => (word === 'LEASE' ? lease : word));
+    ['lease timetolive', 'LEASE', '--keys'],
+    ['member list'],
+    ['user list'],
+    ['user get', evil, '--detail'],
+    ['role list'],
+    ['role get', evil],
+    ['backup show', 'evil/', from],
+  ];
+  /** Run once, in this order. Some are refused, but none for its arguments. */
+  const others: readonly Line[] = [
+    ['edit', key, '--decode=json'],
+    ['wait', key],
+    ['undelete', `none/${evil}`],
+    ['elect', `election/${evil}`, evil],
+    ['lock', `lock/${evil}`],
+    ['compaction', '1', '--dry-run'],
+    ['lease grant', '60'],
+    ['lease keep-alive', 'LEASE', '--once'],
+    ['lease list'],
+    ['lease revoke', 'LEASE', '--dry-run'],
+    ['role add', `2${evil}`],
+    ['role grant-permission', `2${evil}`, 'read', key],
+    ['role revoke-permission', `2${evil}`, key],
+    ['user add', `2${evil}:secret`],
+    ['user passwd', `2${evil}`, '--dry-run'],
+    ['user grant-role', `2${evil}`, `2${evil}`],
+    ['user revoke-role', `2${evil}`, `2${evil}`],
+    ['user delete', `2${evil}`],
+    ['role delete', `2${evil}`],
+    ['auth enable', '--dry-run'],
+    ['auth disable', '--dry-run'],
+    ['auth status'],
+    ['alarm list'],
+    ['alarm disarm'],
+    ['endpoint health'],
+    ['endpoint status'],
+    ['endpoint hashkv'],
+    ['defrag'],
+    ['doctor'],
+    ['top', '--once', '--interval=500ms'],
+    ['member add', evil, peerUrls, '--learner', '--dry-run'],
+    ['member update', 'MEMBER', peerUrls, '--dry-run'],
+    ['member promote', 'MEMBER', '--dry-run'],
+    ['member remove', 'MEMBER', '--dry-run'],
+    ['move-leader', 'MEMBER'],
+    ['cluster replace', 'MEMBER', `--name=${evil}`, peerUrls, '--dry-run'],
+    ['downgrade validate', '3.6'],
+    ['downgrade enable', '3.6', '--dry-run'],
+    ['downgrade cancel', '--dry-run'],
+    ['check perf', `--prefix=${evil}`, '--dry-run'],
+    ['check datascale', `--prefix=${evil}`, '--dry-run'],
+    ['make-mirror', 'ENDPOINT', `--prefix=${key}`, `--dest-prefix=${evil}`, '--dry-run'],
+    ['snapshot save', snapshot],
+    ['snapshot status', snapshot],
+    ['snapshot restore', snapshot, `--data-dir=${restored}`],
+    ['cluster rescue', files, '--dry-run'],
+    ['util snapshot status', snapshot],
+    ['util snapshot restore', snapshot, `--data-dir=${restored}`],
+    ['util hashkv', snapshot],
+    ['util defrag', `--data-dir=${restored}`],
+    ['util migrate', `--data-dir=${files}`, '--target-version=3.6'],
+    ['util migrate-to-etcd', `--data-dir=${restored}`, `--to=${files}`],
+    ['util migrate-from-etcd', `--data-dir=${restored}`, `--to=${files}`],
+    ['backup run', `--to=${join(files, 'backups')}`],
+    ['backup verify', from],
+    ['backup relist', from],
+    ['backup prune', from, '--keep=24h', '--dry-run'],
+    ['backup fetch', join(files, 'fetched.db'), from],
+    ['backup restore', from, `--data-dir=${restored}`],
+    ['backup list', from],
+    ['cert init', `--dir=${files}`, `--name=${evil}`],
+    ['cert issue', 'client', `--dir=${files}`, '--for=client', `--cn=${evil}`],
+    ['cert check', join(files, 'client.crt')],
+    ['context add', 'c', '--endpoints=ENDPOINT', `--user=${evil}`, `--namespace=${evil}`],
+    ['context list'],
+    ['context show', 'c'],
+    ['context use', 'c'],
+    ['context remove', 'c'],
+  ];
+  const excused: Readonly<Record<string, readonly string[]>> = {
+    'prints only text of the program': ['completion', 'help', 'man', 'options', 'version', 'util completion', 'util help', 'util version'],
+    'is read by a shell, through a pipe': ['__complete', 'util __complete'],
+    'runs the other commands, and needs a real terminal': ['shell'],
+    'serves until it is stopped, and prints only addresses and a log': ['server', 'gateway start', 'grpc-proxy start', 'ui', 'dev'],
+  };
+
+  async function wordsOf([command, ...args]: Line): Promise<string[]> {
+    const { header } = await desk.member.client.get('none');
+    const live = { LEASE: lease, MEMBER: header?.memberId.toString(16) ?? '', ENDPOINT: desk.member.endpoints[0] ?? '' };
+    return [...command.split(' '), ...args.map((word) => word.replace(/LEASE|MEMBER|ENDPOINT/, (name) => live[name as keyof typeof live]))];
+  }
+
+  it('every command is run here, or excused', () => {
+    const covered = new Set([...listing, ...others].map(([command]) => command));
+    expect([...covered, ...Object.values(excused).flat()].sort()).toEqual(commandNames(root).sort());
+  });
+
+  it.each(listing)('data stays text in every format: %s %#', async (...line) => {
+    const words = await wordsOf(line);
     const texts: string[] = [];
-    for (const format of formats) texts.push(await expectText([...words, '-w', format]));
+    for (const format of formats) texts.push((await expectText([...words, '-w', format])).text);
     expect(texts.join('')).toContain('TITLE');
   });
 
-  it("so do a backup's manifest, and the findings of doctor", async () => {
-    for (const name of readdirSync(backups).filter((file) => file.endsWith('.json')))
-      writeFileSync(join(backups, name), readFileSync(join(backups, name), 'utf8').replace(/"version": *"/, '$&\\u001b]0;TITLE\\u0007'));
-    expect(await expectText(['backup', 'list', `--from=${backups}`])).toContain('TITLE');
-    await expectText(['doctor']);
+  it.each(others)('data stays text: %s', async (...line) => {
+    const { text, code } = await expectText(await wordsOf(line));
+    expect(text).not.toContain('Usage:');
+    expect(code, text).not.toBe(ExitCode.BadArgs);
   });
 
-  it("so do every command's errors", async () => {
-    const paths = (spec: CommandSpec): string[][] =>
-      (spec.commands ?? []).filter((c) => c.rawArgs !== true).flatMap((c) => [[c.name], ...paths(c).map((path) => [c.name, ...path])]);
-    for (const path of paths(root)) await expectText([...path, `--${evil}`]);
+  it('so does the log of offline tools', async () => {
+    expect((await expectText(['util', 'defrag', `--data-dir=${restored}`])).text).toContain('TITLE');
+  });
+
+  it("so does a backup's manifest", async () => {
+    for (const name of readdirSync(backups).filter((file) => file.endsWith('.json')))
+      writeFileSync(join(backups, name), readFileSync(join(backups, name), 'utf8').replace(/"version": *"/, '$&\\u001b]0;TITLE\\u0007'));
+    expect((await expectText(['backup', 'list', from])).text).toContain('TITLE');
+  });
+
+  it('so do unknown commands and flags', async () => {
+    for (const words of [[evil], ['util', evil], ['get', `--${evil}`], ['util', 'defrag', `--${evil}`]]) await expectText(words);
   });
 
   it('but pipes get the bytes', async () => expect(await desk.ok(['find', 'evil/\x1b'])).toBe(`${key}\n`));
