@@ -12,7 +12,7 @@ const separators = [', ', '; ', ',', ';', '\t'] as const;
 /** Usual titles of a table with two columns, such as `Setting,Value` or `config_key,config_value`. */
 const keyTitle =
   /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre)$/i;
-const valueTitle = /^([a-z]+[ _])?(values?|val|wert|valeur|valor|valore|waarde)$/i;
+const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde)$/i;
 /**
  * This column occurs only in files from `-w csv`, in which `base64:` marks bytes that are not text.
  */
@@ -43,11 +43,18 @@ function titlesOf({ text }: Line, separator: string): string[] {
   }
 }
 
-const areTitles = (key: string, value: string): boolean => keyTitle.test(key.trim()) && valueTitle.test(value.trim());
+/** A word before the value's title must begin the key's, too: `hostname,default value` may be a pair. */
+function areTitles(key: string, value: string): boolean {
+  const [title, word = ''] = valueTitle.exec(value.toLowerCase()) ?? [];
+  return title !== undefined && keyTitle.test(key) && key.toLowerCase().startsWith(word.slice(0, -1));
+}
 
-/** Whether the first row of a table without known titles may be other titles, or a line of text. */
-const mayBeHeading = ([key = '', value = '']: readonly string[]): boolean =>
-  valueTitle.test(value) || /^([Kk]ey|KEY|Name|Setting|Parameter|Property|Variable)$/.test(key) || (value === '' && key.includes(' '));
+/** Whether the first row of a table without known titles may be other titles. */
+function mayBeTitles([key = '', value = '']: readonly string[]): boolean {
+  const [title, word] = valueTitle.exec(value) ?? [];
+  if (title !== undefined && !key.includes('/') && (word === undefined || keyTitle.test(key))) return true;
+  return /^([Kk]ey|KEY|Name|Setting|Parameter|Property|Variable)$/.test(key);
+}
 
 /** Whether a line has the column titles `key` and `value`. */
 export const hasTitles = (line: Line): boolean => titledShape(line) !== undefined;
@@ -96,7 +103,7 @@ export function csvShape(name: string, lines: readonly Line[]): CsvShape {
   }
   const [first = { text: '', number: 1, at: 0 }] = rows;
   const [separator, another] = candidates.filter((candidate) => titlesOf(first, candidate).length === 2);
-  if (separator === undefined || another !== undefined || mayBeHeading(titlesOf(first, separator)))
+  if (separator === undefined || another !== undefined || mayBeTitles(titlesOf(first, separator)))
     throw invalidInput(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
   return twoColumns(separator, first.number - 1);
 }
@@ -114,6 +121,26 @@ interface Row extends Line {
 }
 
 /**
+ * Whether the first line of a row is a comment that cannot be a pair.
+ * @throws CommandError for a comment or a heading that could be one
+ */
+function isSkipped(line: Line, name: string, shape: CsvShape): boolean {
+  const isMarked = isComment(line.text) || /^\s*\/\*\s/.test(line.text);
+  // `-w csv` writes keys that begin with # like any other, and no comments.
+  if (shape.isOwn) return isMarked && !/^(#|\/\/)\S/.test(line.text) && titlesOf(line, shape.separator).length !== shape.cells;
+  if (!isMarked && !/^\p{Lu}/u.test(line.text)) return false;
+  const cells = titlesOf(line, shape.separator);
+  const [key, value] = [cells[shape.key], cells[shape.value]];
+  if (isMarked) {
+    const isPair = key !== undefined && value !== undefined && cells.slice(shape.cells).every((cell) => cell === '');
+    // Without cells, the row continues in the next line.
+    if (!isPair && cells.length > 0) return true;
+  } else if (key === undefined || key !== cells.join('') || !key.includes(' ') || key.includes('/')) return false;
+  const what = isMarked ? 'comment' : 'heading';
+  throw invalidInput(`${name}:${line.number}: is this a ${what} or a key? Remove the line, or put the key in double quotes`);
+}
+
+/**
  * The rows below the titles, without comments and empty ones. `text` is the first line of a row.
  * @throws CommandError
  */
@@ -121,15 +148,11 @@ async function* rowsOf(lines: AsyncIterable<Line>, name: string, shape: CsvShape
   const reader = new RowReader(shape.separator);
   let first: Line | undefined;
   for await (const line of lines) {
-    if (first === undefined && (line.number <= shape.headLine || line.text.trim() === '')) continue;
-    // `-w csv` writes keys that begin with # like any other, and no comments.
-    if (first === undefined && isComment(line.text) && !(shape.isOwn && /^(#|\/\/)\S/.test(line.text))) {
-      if (titlesOf(line, shape.separator).length !== shape.cells) continue;
-      if (!shape.isOwn)
-        throw invalidInput(`${name}:${line.number}: is this a comment or a key? Remove the line, or put the key in double quotes`);
-    }
+    // A byte order mark before a row comes from joined files.
+    const text = first === undefined && !shape.isOwn ? line.text.replace(/^\ufeff/, '') : line.text;
+    if (first === undefined && (line.number <= shape.headLine || text.trim() === '' || isSkipped({ ...line, text }, name, shape))) continue;
     first ??= line;
-    const cells = reader.read(line.text, `${name}:${first.number}`);
+    const cells = reader.read(text, `${name}:${first.number}`);
     if (cells === undefined) continue;
     // Spreadsheets often leave empty rows at the end.
     if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
@@ -177,7 +200,6 @@ export async function* csvEntries(lines: AsyncIterable<Line>, name: string, shap
 
 function looksLikeTitles(cells: readonly string[], shape: CsvShape): boolean {
   if (shape.isOwn) return cells.includes(ownTitle) && cells[shape.value] === 'value';
-  // After a byte order mark, the quotes of the first title are part of the cell.
-  const [key = '', value = ''] = [cells[shape.key]?.replaceAll('"', ''), cells[shape.value]];
+  const [key = '', value = ''] = [cells[shape.key], cells[shape.value]];
   return /^\s*(key|name|setting|parameter|property|variable)\s*$/i.test(key) && /^\s*value\s*$/i.test(value);
 }

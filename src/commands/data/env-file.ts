@@ -2,22 +2,22 @@
  * Reads `NAME=value` lines, as in shells, containers and dotenv. Refuses lines that these programs
  * interpret differently.
  */
-import { invalidInput, type Line, textBytesMax } from './input-text.ts';
+import { excerpt, invalidInput, type Line, textBytesMax } from './input-text.ts';
 import { type Placed, textPair } from './records.ts';
 
 /**
  * A name may be a key such as `/app/port`, but does not begin like a comment of any format. With
- * spaces before the equals sign, those after it are not part of the value either.
+ * spaces before the equals sign, those after it are not part of the value either. `+=`, `:=`, `?=`
+ * and ` ==` are other operators. With the flag `u`, a long line would exhaust the pattern's stack.
  */
-const assignment = /^\s*(?:export\s+)?(\/?[\p{L}\p{N}_][^\s="'#,;]*)(?:=|[ \t]+=[ \t]*)(.*)$/su;
+const assignment = /^\s*(?:export\s+)?(\/?[\w\u00c0-\u1fff\u3040-\ud7ff][^\s="'#,;]*)(?<![+:?])(?:=|[ \t]+=(?!=)[ \t]*)(.*)$/s;
 /** What may follow a quoted value. */
 const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
 
 /** Whether a file with this line contains environment variables. */
 export function isEnvironmentLine(line: string): boolean {
-  // In YAML, `name: =value` is a map.
-  return /[^:]$/.test(assignment.exec(line)?.[1] ?? '');
+  return assignment.test(line);
 }
 
 /** The position of the closing quote; -1 if the text continues in the next line. */
@@ -42,7 +42,9 @@ function quotedValue(text: string, end: number, where: string): string {
   return inner.replace(/\\([^])|\$[\w{($]+/g, (whole, c: string | undefined) => {
     // Shells and docker compose would insert a variable here, other programs would not.
     if (c === undefined)
-      throw invalidInput(`${where}: programs do not agree on what ${whole} is in double quotes: write its value, or \\$ for the character`);
+      throw invalidInput(
+        `${where}: programs do not agree on what ${excerpt(whole).slice(1, -1)} is in double quotes: write its value, or \\$ for the character`,
+      );
     const meant = escapes[c];
     if (meant === undefined) throw invalidInput(`${where}: unknown escape ${whole}`);
     return meant;

@@ -1,7 +1,7 @@
 /**
- * Decides the format of a file of keys, once: by the extension of its name, or else by its first
- * line. A file that is invalid in its format is never tried in another one, in which the same text
- * could mean something else.
+ * Decides the format of a file of keys, once: by the extension of its name and by its first line.
+ * A file that is invalid in its format is never tried in another one, in which the same text could
+ * mean something else.
  */
 import { basename } from 'node:path';
 import { hasTitles } from './csv-file.ts';
@@ -21,10 +21,11 @@ const byName: readonly (readonly [RegExp, FileFormat])[] = [
 /** Brackets, then a name without double quotes: YAML's flow style, as in `[{key: a, value: b}]`. */
 const flowStyle = /^[\s[{]*[\p{L}\p{N}_/.'-][^\n"]*:/u;
 
-/** @param lines  the first lines that are neither empty nor comments; at least one */
-export function detectFormat(name: string, lines: readonly Line[]): FileFormat {
-  const named = byName.find(([pattern]) => pattern.test(basename(name)));
-  if (named !== undefined) return named[1];
+/** `name: value`, or an item of a list. */
+const blockStyle = /^-|:(\s|$)/;
+
+/** The format that the first lines have by themselves; undefined if they have no known one. */
+function formatOf(lines: readonly Line[]): FileFormat | undefined {
   const [first] = lines;
   const text = first?.text.trimStart() ?? '';
   if (/^\[[^\]{"]+\]\s*$/.test(text) && isEnvironmentLine(lines[1]?.text ?? '')) return 'env';
@@ -34,5 +35,29 @@ export function detectFormat(name: string, lines: readonly Line[]): FileFormat {
     return flowStyle.test(start) ? 'yaml' : 'json';
   }
   if (first !== undefined && hasTitles(first)) return 'csv';
-  return isEnvironmentLine(text) ? 'env' : 'yaml';
+  if (isEnvironmentLine(text)) return 'env';
+  return blockStyle.test(text) ? 'yaml' : undefined;
+}
+
+/**
+ * A `.json` file is JSON. Another extension counts unless the first line is impossible in its
+ * format and belongs to another one, as after `export > keys.csv`.
+ * @param lines  the first lines that are neither empty nor comments; at least one
+ */
+export function detectFormat(name: string, lines: readonly Line[]): FileFormat {
+  const named = byName.find(([pattern]) => pattern.test(basename(name)))?.[1];
+  const text = lines[0]?.text.trim() ?? '';
+  switch (named) {
+    case 'json':
+      return named;
+    case 'csv':
+      return /^\{\s*("|$)/.test(text) ? 'json' : named;
+    case 'env':
+      return formatOf(lines) ?? named;
+    case 'yaml':
+      return /^[[{]/.test(text) || blockStyle.test(text) ? named : (formatOf(lines) ?? named);
+    case undefined:
+      // `/env=prod/port: 80` is a map, and `MESSAGE=Error: none` a variable.
+      return /^[\w.-]*\/[^\s"',;]*:(\s|$)/.test(text) ? 'yaml' : (formatOf(lines) ?? 'yaml');
+  }
 }

@@ -19,7 +19,7 @@ export const textBytesMax = 256 * 1024 * 1024;
 /** The same for YAML, which takes about thirty times its size. */
 export const yamlBytesMax = 32 * 1024 * 1024;
 /** Characters of the input that a message quotes. */
-const excerptChars = 40;
+const excerptChars = 100;
 
 /** The beginning of a text, in quotes, for a message. */
 export const excerpt = (text: string): string => JSON.stringify(text.length > excerptChars ? `${text.slice(0, excerptChars)}…` : text);

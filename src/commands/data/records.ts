@@ -1,6 +1,6 @@
 /** Parses the pairs of an exported or handwritten file. */
 import { formatVersion } from '../../client/export-records.ts';
-import { invalidInput } from './input-text.ts';
+import { excerpt, invalidInput } from './input-text.ts';
 import type { Fields, Tree } from './tree.ts';
 
 /** A pair in a file. */
@@ -80,7 +80,7 @@ function checkFields({ names }: Fields, where: string): void {
     throw invalidInput(`${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``);
   const other = names.find((name) => !pairFields.has(name));
   if (other !== undefined)
-    throw invalidInput(`${where}: unknown field ${JSON.stringify(other)}: a pair has key and value, or key_base64 and value_base64`);
+    throw invalidInput(`${where}: unknown field ${excerpt(other)}: a pair has key and value, or key_base64 and value_base64`);
 }
 
 /** @param where  the position for messages. @throws CommandError */

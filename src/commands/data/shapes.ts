@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { editDistance } from '../../base/edit-distance.ts';
 import type { CommandError } from '../process/exit.ts';
-import { invalidInput } from './input-text.ts';
+import { excerpt, invalidInput } from './input-text.ts';
 import { base64Bytes, type Entry, entryOf, hasHalfCharacter, pairFields, textPair } from './records.ts';
 import { type Field, Fields, isList, type Tree } from './tree.ts';
 
@@ -20,10 +20,10 @@ const at = (line: number, entry: Entry): Located => ({ line, entry });
 function mapPair({ name, value, line }: Field, file: string): Located {
   const where = `${file}:${line}`;
   if (name === '') throw invalidInput(`${where}: no key`);
-  if (value === null) throw invalidInput(`${where}: the value of ${JSON.stringify(name)} is null: write "" for an empty one`);
+  if (value === null) throw invalidInput(`${where}: the value of ${excerpt(name)} is null: write "" for an empty one`);
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
     throw invalidInput(
-      `${where}: the value of ${JSON.stringify(name)} is no text: in a map each key stands with its whole name and has one value`,
+      `${where}: the value of ${excerpt(name)} is no text: in a map each key stands with its whole name and has one value`,
     );
   if (hasHalfCharacter(name) || (typeof value === 'string' && hasHalfCharacter(value)))
     throw invalidInput(`${where}: a \\u escape is half a character: write such bytes as key_base64 or value_base64 of a pair`);
@@ -57,7 +57,7 @@ function isPair(o: Fields, file: string, alone: boolean): boolean {
   const [other = ''] = others;
   if (own.length === 1 || others.length > 1) return false;
   throw invalidInput(
-    `${file}:${line}: one pair with the unknown field ${JSON.stringify(other)}, or ${names.length} keys? Leave the field out of a pair; write keys of these names as a list: [{"key": ${JSON.stringify(other)}, "value": "…"}, …]`,
+    `${file}:${line}: one pair with the unknown field ${excerpt(other)}, or ${names.length} keys? Leave the field out of a pair; write keys of these names as a list: [{"key": ${excerpt(other)}, "value": "…"}, …]`,
   );
 }
 
@@ -142,7 +142,7 @@ function objectData(o: Fields, kind: string, file: string): Located[] {
   const isSecret = kind === 'Secret';
   const coded = fieldsOf(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
     const bytes = base64Bytes(value ?? '');
-    if (bytes === undefined) throw invalidInput(`${file}:${line}: ${JSON.stringify(name)} is no base64`);
+    if (bytes === undefined) throw invalidInput(`${file}:${line}: ${excerpt(name)} is no base64`);
     return at(line, textPair(name, bytes));
   });
   return [...coded, ...fieldsOf(isSecret ? 'stringData' : 'data').map((field) => mapPair(field, file))];

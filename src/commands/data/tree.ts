@@ -1,5 +1,5 @@
 /** The content of JSON and YAML files: values as they were written, with line numbers. */
-import { invalidInput } from './input-text.ts';
+import { excerpt, invalidInput } from './input-text.ts';
 
 /**
  * A value: text (also for numbers and booleans, as they were written), `null`, bytes, a list or a
@@ -28,8 +28,7 @@ export class Fields {
   /** @throws CommandError for a repeated name, since one of the values would be lost */
   add(field: Field, file: string): void {
     const before = this.#fields.get(field.name);
-    if (before !== undefined)
-      throw invalidInput(`${file}:${field.line}: key ${JSON.stringify(field.name)} stands in line ${before.line} already`);
+    if (before !== undefined) throw invalidInput(`${file}:${field.line}: key ${excerpt(field.name)} stands in line ${before.line} already`);
     this.#fields.set(field.name, field);
   }
 

@@ -95,6 +95,8 @@ class YamlReader {
     const tree = this.#tree(key, depth, inBrackets);
     if (isScalar(key)) {
       this.#checkUnquoted(key, notAName);
+      if (key.type === 'PLAIN' && key.source?.startsWith('\ufeff') === true)
+        throw invalidInput(`${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`);
       return String(key.value);
     }
     if (typeof tree !== 'string') throw invalidInput(`${this.#file}:${this.#lineOf(key)}: a name must be text`);

@@ -41,6 +41,12 @@ it.each([
   ['f.csv', '# exported, by me\nkey,value\na,1\n# a note\n// another\nb,2\n'],
   ['f.csv', 'Settings,\nParameter,Value\na,1\nb,2\n'],
   ['f.csv', 'Schlüssel;Wert\na;1\nb;2\n'],
+  ['f.csv', 'config_key,config_value\na,1\n\ufeffb,2\n'],
+  ['f.csv', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n'],
+  ['.env.production', 'a: 1\nb: 2\n'],
+  ['f.env', '{"a":"1","b":"2"}\n'],
+  ['f.yaml', 'a=1\nb=2\n'],
+  ['f.yaml', 'key,value\na,1\nb,2\n'],
 ])('%s is read: %j', async (name, content) => expect(await read(name, content)).toEqual(['a=1', 'b=2']));
 
 it('keys with slashes and inch marks are ordinary text', async () => {
@@ -48,7 +54,26 @@ it('keys with slashes and inch marks are ordinary text', async () => {
   expect(await read('f.csv', 'key,value\na,24" screen\nb,80\nc,27" screen\n')).toEqual(['a=24" screen', 'b=80', 'c=27" screen']);
 });
 
+it.each([
+  ['f.csv', 'greeting,some value\n', 'greeting=some value'],
+  ['f.csv', 'app/my key,\n', 'app/my key='],
+  ['f.csv', 'key,value\n"Release notes",\n', 'Release notes='],
+  ['no-extension', '/env=prod/port: 80\n', '/env=prod/port=80'],
+  ['f.yaml', 'env=prod/port: 80\n', 'env=prod/port=80'],
+  ['no-extension', 'MESSAGE=Error: none\n', 'MESSAGE=Error: none'],
+])('%s has one pair: %j', async (name, content, pair) => expect(await read(name, content)).toEqual([pair]));
+
 it.each<readonly [string, string | Uint8Array, number]>([
+  ['f.csv', 'hostname,default value\nport,80\n', 1],
+  ['f.csv', 'key,value,note\n#general,1\n', 2],
+  ['f.csv', 'key,value\n#general,1,\n', 2],
+  ['f.csv', 'key,value\n#general,"one\ntwo"\n', 2],
+  ['f.csv', 'key,value\na,1\n,\nDatabase settings,\nb,2\n', 4],
+  ['f.csv', 'key,value\n/* old, unused */\n', 2],
+  ['f.env', 'a=1\nDatabase =====\n', 2],
+  ['f.env', 'a=1\nb:=2\n', 2],
+  ['f.env', 'a=1\nb+=2\n', 2],
+  ['f.yaml', 'a: 1\n\ufeffb: 2\n', 2],
   ['f.json', '{\n  "dir": "D:\\apps\\Logs"\n}\n', 2],
   ['no-extension', '{\n  "dir": "D:\\apps\\Logs"\n}\n', 2],
   ['no-extension', '{\n  “a”: “1”\n}\n', 2],
@@ -87,6 +112,16 @@ describe('large input', () => {
     ['f.env', `A=x${' '.repeat(1_000_000)}y\n`, 1],
     ['f.csv', `key,value\na,"${'""'.repeat(1_000_000)}"\n`, 1],
   ])('%s is read', async (name, content, count) => expect(await read(name, content)).toHaveLength(count));
+
+  it('of characters beyond Latin-1 is read', async () => expect(await read('f.env', `A=€${'x'.repeat(12_000_000)}`)).toHaveLength(1));
+
+  it.each([
+    ['f.json', `{"${'x'.repeat(10_000)}":null}`],
+    ['f.json', `[{"key":"a","value":"1","${'x'.repeat(10_000)}":"1"}]`],
+    ['f.env', `A="$${'x'.repeat(10_000)}"`],
+  ])('is not repeated in the message for %s (%#)', async (name, content) => {
+    await expect(read(name, content)).rejects.toMatchObject({ message: expect.stringMatching(/^.{1,500}$/) as string });
+  });
 
   it('that is not base64 is refused', async () => {
     await expect(read('f.json', `{"key":"a","value_base64":"${'='.repeat(1_000_000)}x"}`)).rejects.toMatchObject(refusedAt('f.json', 1));
