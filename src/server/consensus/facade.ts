@@ -87,6 +87,8 @@ export interface MemberFacade {
    * removes `fn`.
    */
   onStop(fn: () => void): () => void;
+  /** From then on, the store may be closed. */
+  readonly stopped: boolean;
 }
 
 export type MemberDone = (

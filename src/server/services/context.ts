@@ -226,6 +226,7 @@ export class ServiceContext {
   }
 
   #admit(metadata: Metadata, refuseAsLearner: boolean): Status | undefined {
+    if (this.member.stopped) return errors.stopped;
     if (refuseAsLearner) return errors.notSupportedForLearner;
     if (metadata.size === 0) return undefined;
     const version = metadata.get('client-api-version')?.[0];

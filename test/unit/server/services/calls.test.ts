@@ -241,6 +241,12 @@ describe('locks and elections', () => {
   });
 });
 
+it('a stopped member refuses a read, since its store may be closed', async () => {
+  const { channel, member } = new Services();
+  member.stop();
+  expect(await refusal(channel.unary(KV.range, { key: utf8('k'), serializable: true }))).toEqual(errors.stopped);
+});
+
 describe('peer URLs', () => {
   it.each([
     [

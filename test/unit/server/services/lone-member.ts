@@ -187,7 +187,10 @@ export class LoneMember implements MemberFacade {
     for (const fn of [...this.#losses]) fn();
   }
 
+  stopped = false;
+
   stop(): void {
+    this.stopped = true;
     for (const fn of [...this.#stops]) fn();
   }
 }
