@@ -20,8 +20,6 @@ const piecesMax = 10_000;
 const pieceTimeoutMs = 5 * 60_000;
 /** Each attempt whose answer comes too late leaves an upload behind. */
 const beginTimeoutMs = 30_000;
-/** Limit for the pages of a listing, each with up to 1000 names. */
-const pagesMax = 1000;
 
 export interface BucketOptions {
   /** Cancels requests to the bucket. */
@@ -66,7 +64,9 @@ export class Bucket implements Place {
     // Some services do not support multipart uploads, or do not let every user list them.
     const statuses = 'uploads' in query ? [200, 400, 403, 404, 405, 501] : [200];
     let from: Readonly<Record<string, string>> = {};
-    for (let pages = 0; pages < pagesMax; pages++) {
+    // A writer that may not delete leaves millions of files, so the number of pages has no limit.
+    for (const seen = new Set<string>(); !seen.has(JSON.stringify(from));) {
+      seen.add(JSON.stringify(from));
       const asked = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
       const { status, body } = await this.#client.ask('GET', '', statuses, { query: asked });
       const text = body.toString('utf8');
@@ -81,7 +81,7 @@ export class Bucket implements Place {
       if (Object.values(following)[0] === '') throw new BackupError(`the service of ${this.name} does not say how its list goes on`);
       from = following;
     }
-    throw new BackupError(`${this.name} has more than ${pagesMax * 1000} files`);
+    throw new BackupError(`the service of ${this.name} repeats a page of its list`);
   }
 
   /**

@@ -1,6 +1,7 @@
 // Backups in a bucket, before a service that answers as Amazon's does and can be told to fail.
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
 import { Bucket, type BucketOptions } from '../../../../src/commands/backup/s3.ts';
 import { s3Settings } from '../../../../src/commands/backup/s3-settings.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
@@ -229,6 +230,22 @@ describe('names', () => {
     expect((await bucket().list()).map((f) => f.name)).toEqual([0, 1, 2, 3, 4].map((i) => `etcd-${i}.db.part`));
     await bucket().remove('etcd-4.db.part');
     expect(service.uploads.size).toBe(4);
+  });
+
+  it('are listed beyond a thousand pages, unless the service repeats a page', { timeout: 60_000 }, async () => {
+    const pages = (next: (token: number) => number): void => {
+      service.instead = ({ query }) => {
+        if (!query.has('list-type')) return undefined;
+        const token = Number(query.get('continuation-token'));
+        const file = `<Contents><Key>deep er/etcd-${token}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>`;
+        const more = `<IsTruncated>${token < 1001}</IsTruncated><NextContinuationToken>${next(token)}</NextContinuationToken>`;
+        return { status: 200, body: `<ListBucketResult>${file}${more}</ListBucketResult>` };
+      };
+    };
+    pages((token) => token + 1);
+    expect(await bucket().list()).toHaveLength(1002);
+    pages((token) => (token + 1) % 3);
+    await expect(bucket().list()).rejects.toBeInstanceOf(BackupError);
   });
 
   it('are not looked for in an answer that is no list', async () => {
