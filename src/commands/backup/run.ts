@@ -155,7 +155,11 @@ async function everySoOften(inv: Invocation, everyMs: number, options: RunOption
  * end
  */
 async function continuously(inv: Invocation, everyMs: number, options: RunOptions): Promise<boolean> {
-  const [{ runContinuous }, { tellError }] = await Promise.all([import('./continuous/continuous.ts'), import('../cli/tell-error.ts')]);
+  const [{ runContinuous }, { tellError }, { RealClock }] = await Promise.all([
+    import('./continuous/continuous.ts'),
+    import('../cli/tell-error.ts'),
+    import('../../host/real-clock.ts'),
+  ]);
   const tell = (error: unknown): void => {
     if (!(error instanceof CommandError)) throw error;
     stderr(`${new Date().toISOString()} `);
@@ -165,7 +169,7 @@ async function continuously(inv: Invocation, everyMs: number, options: RunOption
     ...options,
     everyMs,
     tell,
-    pause,
+    clock: new RealClock(),
     makeBase: async (line) => {
       let base: Entry | undefined;
       // The folder exists already, unless its disk is no longer mounted.

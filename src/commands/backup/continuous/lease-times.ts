@@ -1,6 +1,7 @@
 /** Finds the TTLs of leases, and leases without keys. A watch reports neither. */
 import { Lease } from '../../../api/gen/methods.ts';
 import { RpcError } from '../../../api/status.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import type { Client } from '../../../client/client.ts';
 import { markSeconds } from '../proof.ts';
 import { type LeaseRecord, RecordType } from './records.ts';
@@ -26,6 +27,7 @@ const shortSeconds = 5;
 export class LeaseTimes {
   readonly #client: Client;
   readonly #timeoutMs: number;
+  readonly #clock: Clock;
   /** Leases whose TTLs the line has or will have. */
   readonly #known = new Set<bigint>();
   /** Leases that were missing in the last list. */
@@ -44,7 +46,8 @@ export class LeaseTimes {
   readonly #askers = new Set<Promise<void>>();
   #found: LeaseRecord[] = [];
 
-  constructor(client: Client, timeoutMs: number) {
+  constructor(client: Client, timeoutMs: number, clock: Clock) {
+    this.#clock = clock;
     this.#client = client;
     this.#timeoutMs = timeoutMs;
   }
@@ -96,9 +99,9 @@ export class LeaseTimes {
       const asker: Promise<void> = this.#ask().finally(() => this.#askers.delete(asker));
       this.#askers.add(asker);
     }
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise((resolve) => (timer = setTimeout(resolve, waitMsMax)));
-    await Promise.race([Promise.all(this.#askers), late]).finally(() => clearTimeout(timer));
+    let timer: Timer | undefined;
+    const late = new Promise<void>((resolve) => (timer = this.#clock.after(waitMsMax, resolve)));
+    await Promise.race([Promise.all(this.#askers), late]).finally(() => timer?.cancel());
     const found = this.#found;
     this.#found = [];
     return found;

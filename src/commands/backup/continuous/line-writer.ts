@@ -2,9 +2,11 @@
  * Writes the changes of a line to pieces. A piece is complete after some seconds, or when it is
  * large.
  */
+import type { Clock, Timer } from '../../../base/clock.ts';
 import { BackupError, placeErrorText } from '../backup-error.ts';
 import type { Seal } from '../encryption.ts';
-import { readCatalogue } from '../catalogue.ts';
+import { type Entry, readCatalogue } from '../catalogue.ts';
+import { pause } from '../pause.ts';
 import type { Place } from '../place.ts';
 import { linesIn } from './line.ts';
 import { lineFile, type LineState, parseState, stateOf } from './line-state.ts';
@@ -33,7 +35,7 @@ const togetherMax = 200;
 const togetherBytesMax = 32 * 1024 * 1024;
 const removedAtOnce = 16;
 /** The file of a line lists at most this many bases, so that it stays small. */
-export const basesMax = 100;
+const basesMax = 100;
 /** After this many merges in a row whose small pieces could not be removed, stop merging. */
 const refusalsMax = 3;
 /** Limit for changes that the place has not stored yet. When it is reached, the watch pauses. */
@@ -57,7 +59,11 @@ const replacedMsMax = 300_000;
  */
 class PlaceReplaced extends BackupError {}
 
+/** The parts of `LineState` that the recorder keeps up to date. */
+export type ClusterFacts = { -readonly [K in 'idle' | 'access']: LineState[K] };
+
 export interface LineWriterOptions {
+  readonly clock: Clock;
   readonly place: Place;
   /**
    * Used for all pieces of a run, each with a nonce of its own, since deriving a key from a
@@ -69,11 +75,9 @@ export interface LineWriterOptions {
   readonly tail: Tail;
   /** The newest file of a line that the run continues. */
   readonly newest?: string | undefined;
-  /** See `LineState`. */
-  idle(): number;
-  access(): number | undefined;
-  bases(): readonly string[];
-  sums?(): Readonly<Record<string, string>>;
+  readonly facts: ClusterFacts;
+  /** Names of the bases that the line already has. */
+  readonly bases: readonly string[];
   /**
    * Returns records that belong to the changes but did not arrive with them: the TTLs of leases.
    */
@@ -81,9 +85,9 @@ export interface LineWriterOptions {
   /** Called when the place refuses a piece. Not called again until it has accepted one. */
   failed(error: unknown): void;
   /** Called when the place has accepted a piece after `failed`, with the last revision that it has. */
-  stored?(revision: number): void;
-  /** Called when the waiting changes are below the limit again. */
-  drained(): void;
+  recovered?(revision: number): void;
+  /** Called when the place has accepted a piece, or the line's state (with 0 `bytes`). */
+  stored?(stored: { readonly revision: number; readonly untilMs: number; readonly bytes: number }): void;
   /** Called when nothing more is written, since another place is there now. `end` throws then. */
   replaced?(): void;
 }
@@ -104,10 +108,15 @@ interface Part {
 }
 
 export class LineWriter {
+  readonly facts: ClusterFacts;
+  /** The first change that this writer stores. */
+  readonly firstRevision: number;
   readonly #options: LineWriterOptions;
+  /** The bases that this writer has added, and their checksums. */
+  #sums: Readonly<Record<string, string>> = {};
   #part: Part | undefined;
   #late: LateRecord | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   /** Pieces that are being written, or wait for it. */
   #unwritten = 0;
   /** The current piece is complete as soon as the place has stored all earlier ones. */
@@ -116,8 +125,8 @@ export class LineWriter {
   #lastPartBytes = 0;
   #writing: Promise<void> = Promise.resolve();
   #hasFailed = false;
-  #ended = false;
-  #wake: (() => void) | undefined;
+  /** Aborted when each piece is to be tried only once more. */
+  readonly #hurry = new AbortController();
   /** The place has all changes up to this revision. */
   #written: number;
   /** The state in the last stored piece. */
@@ -131,12 +140,19 @@ export class LineWriter {
 
   constructor(options: LineWriterOptions) {
     this.#options = options;
+    this.facts = options.facts;
+    this.firstRevision = options.tail.last + 1;
     this.#written = options.tail.last;
     this.#newest = options.newest;
   }
 
-  get clusterId(): string {
-    return this.#options.clusterId;
+  /** The place has refused the last piece. */
+  get isFailing(): boolean {
+    return this.#hasFailed;
+  }
+
+  addBase({ name, sha256 }: Entry): void {
+    this.#sums = Object.fromEntries([...Object.entries(this.#sums), [name, sha256] as const].slice(-basesMax));
   }
 
   /** The limit for waiting changes is reached: do not add more. */
@@ -154,7 +170,7 @@ export class LineWriter {
   }
 
   add(main: number, rows: readonly ChangedRow[]): void {
-    const timeMs = Date.now();
+    const timeMs = this.#options.clock.wall();
     this.#part ??= this.#begin(main);
     const { records } = this.#part;
     const before = records.length;
@@ -168,7 +184,7 @@ export class LineWriter {
   }
 
   #begin(from: number): Part {
-    this.#timer = setTimeout(() => this.#finishDue(), this.#late === undefined ? pieceMs : latePieceMs);
+    this.#timer = this.#options.clock.after(this.#late === undefined ? pieceMs : latePieceMs, () => this.#finishDue());
     return { from, to: from, timeMs: 0, records: new RecordWriter(Math.ceil(this.#lastPartBytes * roomFactor)) };
   }
 
@@ -182,7 +198,7 @@ export class LineWriter {
   }
 
   #finishPart(): void {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#isDue = false;
     const part = this.#part;
     this.#part = undefined;
@@ -196,17 +212,15 @@ export class LineWriter {
       await this.#write(part, note);
       this.#unwritten--;
       if (this.#isDue) this.#finishDue();
-      const wasFull = this.isFull;
       this.#waitingBytes -= bytes;
-      if (wasFull && !this.isFull) this.#options.drained();
     });
     // `end` reports a failure.
     this.#writing.catch(() => undefined);
   }
 
   #state(timeMs: number): LineState {
-    const { clusterId, tail, seal, idle, access } = this.#options;
-    return stateOf(tail, seal !== undefined, { clusterId, timeMs, idle: idle(), access: access() });
+    const { clusterId, tail, seal } = this.#options;
+    return stateOf(tail, seal !== undefined, { clusterId, timeMs, ...this.facts });
   }
 
   /**
@@ -223,6 +237,7 @@ export class LineWriter {
     await this.checkPlace();
     await place.write(lineFile(line), Buffer.from(`${JSON.stringify({ ...state, ...seal?.note, bases, sums, fault })}\n`, 'utf8'));
     this.#newest ??= lineFile(line);
+    this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }
 
   /**
@@ -251,7 +266,7 @@ export class LineWriter {
 
   /** The last bases of this run, and those that another machine has added to the same line. */
   async #allBases(): Promise<Required<Pick<LineState, 'bases' | 'sums'>>> {
-    const { place, line, bases, sums } = this.#options;
+    const { place, line, bases } = this.#options;
     let others: Pick<LineState, 'bases' | 'sums'> = {};
     try {
       const there = await place.read(lineFile(line));
@@ -260,40 +275,41 @@ export class LineWriter {
       // If the file is damaged, it is replaced.
       placeErrorText(error);
     }
-    const names = [...new Set([...(others.bases ?? []), ...bases()])].sort().slice(-basesMax);
-    const known = Object.entries({ ...others.sums, ...sums?.() }).filter(([name]) => names.includes(name));
+    const names = [...new Set([...(others.bases ?? []), ...bases, ...Object.keys(this.#sums)])].sort().slice(-basesMax);
+    const known = Object.entries({ ...others.sums, ...this.#sums }).filter(([name]) => names.includes(name));
     return { bases: names, sums: Object.fromEntries(known) };
   }
 
   /** Retries until the place has stored the piece. After `end`, tries only once. */
   async #write({ from, to, timeMs, records }: Part, note: LineState): Promise<void> {
-    const { place, line, seal, beside, failed } = this.#options;
+    const { clock, place, line, seal, beside, failed } = this.#options;
     for (const record of await beside()) records.add(record);
     const content = records.take();
     const name = pieceName({ line, from, to, timeMs });
     const contentBytes = content.length;
     const packed = await pack(content);
     const bytes = pieceBytes([packed], note, seal);
-    const beganMs = performance.now();
+    const beganMs = clock.mono();
     for (let pauseMs = retryMs; ; pauseMs = Math.min(retryMsMax, pauseMs * 2))
       try {
         await this.checkPlace();
         await place.write(name, bytes);
         this.#written = to;
-        if (this.#hasFailed) this.#options.stored?.(to);
+        if (this.#hasFailed) this.#options.recovered?.(to);
+        this.#options.stored?.({ revision: to, untilMs: timeMs, bytes: bytes.length });
         this.#hasFailed = false;
         this.#newest = name;
         this.#note = note;
         break;
       } catch (error) {
-        if (this.#ended) throw error;
+        if (this.#hurry.signal.aborted) throw error;
         if (!this.#hasFailed) failed(error);
         this.#hasFailed = true;
-        if (error instanceof PlaceReplaced && performance.now() - beganMs > replacedMsMax) {
+        if (error instanceof PlaceReplaced && clock.mono() - beganMs > replacedMsMax) {
           this.#options.replaced?.();
           throw new BackupError(`${place.name} still does not have the newest changes: beginning anew with what is there`);
         }
-        await this.#pause(pauseMs);
+        await pause(clock, pauseMs, this.#hurry.signal);
       }
     if (this.#refusals >= refusalsMax) return;
     this.#together.push({ name, line, from, to, timeMs, packed, contentBytes, note });
@@ -335,34 +351,20 @@ export class LineWriter {
     }
   }
 
-  async #pause(ms: number): Promise<void> {
-    if (this.#ended) return;
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, ms);
-      this.#wake = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-    });
-  }
-
   /**
    * Writes the remaining changes. @param stop  after this signal, each piece is tried only once.
    * @throws if the place does not store a piece
    */
   async end(stop: AbortSignal): Promise<void> {
     this.#finishPart();
-    const hurry = (): void => {
-      this.#ended = true;
-      this.#wake?.();
-    };
+    const hurry = (): void => this.#hurry.abort();
     stop.addEventListener('abort', hurry);
     if (stop.aborted) hurry();
     try {
       await this.#writing;
       await this.#merging;
     } catch (error) {
-      if (!this.#ended) throw error;
+      if (!this.#hurry.signal.aborted) throw error;
       throw new BackupError(`changes behind revision ${this.#written} are missing in the backup: ${placeErrorText(error)}`);
     } finally {
       stop.removeEventListener('abort', hurry);

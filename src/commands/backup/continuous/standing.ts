@@ -1,4 +1,5 @@
 /** Until when a line has all changes, and why newer ones do not arrive. */
+import type { Clock } from '../../../base/clock.ts';
 import type { Tail } from './tail.ts';
 
 /** What changes need to arrive: a cluster that answers, and a watch. */
@@ -12,7 +13,11 @@ const behindMs = 10_000;
 
 export class Standing {
   readonly #tail: Tail;
+  readonly #clock: Clock;
   #coveredMs: number;
+  #beatMs: number;
+  /** The process did not run for a while, so changes may have waited in its connection. */
+  #hasSlept = false;
   /** The cluster was at this revision at this time, and the line is not there yet. */
   #ahead: { readonly revision: number; readonly atMs: number } | undefined;
   /** When the cluster last answered that it tells its revision to users only. */
@@ -23,8 +28,10 @@ export class Standing {
   readonly #failed = new Set<Failing>();
 
   /** @param coveredMs  the line has all changes until this time */
-  constructor(tail: Tail, coveredMs: number) {
+  constructor(tail: Tail, coveredMs: number, clock: Clock) {
     this.#tail = tail;
+    this.#clock = clock;
+    this.#beatMs = clock.wall();
     this.#coveredMs = coveredMs;
   }
 
@@ -53,16 +60,30 @@ export class Standing {
    * @param last  the last one that arrives
    */
   lateUpTo(last: number): number {
-    const nowMs = Date.now();
+    this.beat();
+    if (this.#hasSlept) return last;
+    const nowMs = this.#clock.wall();
     if (nowMs - Math.max(this.coveredMs, this.#refusedMs) <= behindMs) return 0;
     const ahead = this.#ahead;
     // Later changes were made after the answer.
     return ahead === undefined || nowMs - ahead.atMs > behindMs ? last : ahead.revision;
   }
 
+  /** Call this every second. */
+  beat(): void {
+    const nowMs = this.#clock.wall();
+    this.#hasSlept ||= nowMs - this.#beatMs > behindMs;
+    this.#beatMs = nowMs;
+  }
+
+  /** Call this when the cluster has answered: changes no longer wait in the connection. */
+  awake(): void {
+    this.#hasSlept = false;
+  }
+
   /** Call this when the cluster requires a user. Its answer shows that it does not hang. */
   refused(): void {
-    this.#refusedMs = Date.now();
+    this.#refusedMs = this.#clock.wall();
   }
 
   /** What keeps changes from arriving. Undefined if nothing does. */
@@ -73,7 +94,7 @@ export class Standing {
   /** Records a failure. @returns whether it is the first one of its kind since changes arrived */
   fails(what: Failing, fault: string): boolean {
     this.#fault = fault;
-    this.#failedMs = Date.now();
+    this.#failedMs = this.#clock.wall();
     const isFirst = !this.#failed.has(what);
     this.#failed.add(what);
     return isFirst;
@@ -85,7 +106,7 @@ export class Standing {
    * @returns whether there was a fault, and it has ended
    */
   recovers(isOpen: boolean): boolean {
-    this.#failedMs = Math.min(this.#failedMs, Date.now());
+    this.#failedMs = Math.min(this.#failedMs, this.#clock.wall());
     if (this.#fault === undefined || !isOpen || this.coveredMs <= this.#failedMs) return false;
     this.#fault = undefined;
     this.#failed.clear();

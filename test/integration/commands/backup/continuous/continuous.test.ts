@@ -7,6 +7,7 @@ import { Follower } from '../../../../../src/commands/backup/continuous/follower
 import { LineWriter } from '../../../../../src/commands/backup/continuous/line-writer.ts';
 import { Standing } from '../../../../../src/commands/backup/continuous/standing.ts';
 import { CommandError, ExitCode } from '../../../../../src/commands/process/exit.ts';
+import { RealClock } from '../../../../../src/host/real-clock.ts';
 import { Desk } from '../../../../support/command-line.ts';
 import { scratch } from '../../../../support/member.ts';
 import { until } from '../../../../support/wait.mjs';
@@ -14,6 +15,16 @@ import { until } from '../../../../support/wait.mjs';
 afterEach(() => {
   vi.useRealTimers();
   vi.restoreAllMocks();
+});
+
+const flagsFor = (dir: string, endpoints: readonly string[]): object => ({
+  has: () => false,
+  given: () => false,
+  bool: (name: string) => name === 'insecure-transport',
+  int: () => 0,
+  duration: () => 0,
+  string: (name: string) => (name === 'to' ? dir : ''),
+  strings: (name: string) => (name === 'endpoints' ? endpoints : []),
 });
 
 it('ends a minute after the signal at the latest, although nothing answers', { timeout: 60_000 }, async () => {
@@ -38,7 +49,7 @@ it('ends a minute after the signal at the latest, although nothing answers', { t
       told.push(error);
       if (!stop.signal.aborted) throw error;
     },
-    pause: () => Promise.resolve(),
+    clock: new RealClock(),
   });
   await Promise.race([asked, running]);
   stop.abort();
@@ -57,7 +68,7 @@ it('logs in again when the cluster does not answer: a restored etcd waits for th
     call: () => Promise.reject(new RpcError(errors.contextDeadlineExceeded)),
     forgetToken,
   };
-  const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? place.dir : '') };
+  const flags = flagsFor(place.dir, ['127.0.0.1:1']);
   const inv = { flags, program: { env: {} }, client: () => Promise.resolve({ connection }), commandTimeoutMs: 1000 };
   await runContinuous(inv as unknown as Invocation, {
     key: undefined,
@@ -65,7 +76,7 @@ it('logs in again when the cluster does not answer: a restored etcd waits for th
     everyMs: 1000,
     makeBase: () => Promise.reject(new Error('no backup is due')),
     tell: () => stop.abort(),
-    pause: () => Promise.resolve(),
+    clock: new RealClock(),
   });
   expect(forgetToken).toHaveBeenCalled();
   place.remove();
@@ -76,27 +87,15 @@ describe('with a member', () => {
   let inv: Invocation;
   beforeAll(async () => {
     const { member } = await Desk.open();
-    const flags = {
-      has: () => false,
-      given: () => false,
-      bool: (name: string) => name === 'insecure-transport',
-      int: () => 0,
-      duration: () => 0,
-      string: (name: string) => (name === 'to' ? place.dir : ''),
-      strings: (name: string) => (name === 'endpoints' ? member.endpoints : []),
-    };
+    const flags = flagsFor(place.dir, member.endpoints);
     const client = (): Promise<unknown> => Promise.resolve(member.client);
     inv = { flags, program: { env: {} }, client, commandTimeoutMs: 5000 } as unknown as Invocation;
   });
   afterAll(() => place.remove());
 
-  /** Shortens every pause, except those of a minute and more: they last until the signal. */
-  const pause = (ms: number, signal: AbortSignal): Promise<void> =>
-    new Promise((resolve) => {
-      if (signal.aborted) return resolve();
-      signal.addEventListener('abort', () => resolve());
-      if (ms < 60_000) setTimeout(resolve, Math.min(ms, 20));
-    });
+  /** Shortens every pause, except those of a minute and more. */
+  const clock = new RealClock();
+  clock.after = (ms, fn) => new RealClock().after(ms < 60_000 ? Math.min(ms, 20) : ms, fn);
 
   it('says in words that it was stopped during its first whole backup', async () => {
     const stop = new AbortController();
@@ -111,7 +110,7 @@ describe('with a member', () => {
         return Promise.reject(stop.signal.reason as Error);
       },
       tell: (error) => told.push(error),
-      pause,
+      clock,
     });
     expect([isWhole, told.map(String)]).toEqual([false, [expect.stringContaining('stopped before the first whole backup')]]);
   });
@@ -128,7 +127,7 @@ describe('with a member', () => {
       everyMs: 60_000,
       makeBase: () => new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
       tell: () => undefined,
-      pause,
+      clock,
     });
     await until('the place to hang', () => cover.mock.calls.length > 1);
     const { length } = asked.mock.calls;
@@ -149,7 +148,7 @@ describe('with a member', () => {
       everyMs: 60_000,
       makeBase: () => new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
       tell: (error) => told.push(String(error)),
-      pause,
+      clock,
     });
     await until('the next watch', () => follow.mock.calls.length > 1);
     stop.abort();
@@ -169,7 +168,7 @@ describe('with a member', () => {
         return Promise.reject(new CommandError(ExitCode.Error, 'no member gives a snapshot'));
       },
       tell: () => undefined,
-      pause,
+      clock,
     });
     expect(attempts).toBe(3);
   });

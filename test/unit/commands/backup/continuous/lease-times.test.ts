@@ -5,6 +5,7 @@ import { Code, RpcError } from '../../../../../src/api/status.ts';
 import type { Client } from '../../../../../src/client/client.ts';
 import { LeaseTimes } from '../../../../../src/commands/backup/continuous/lease-times.ts';
 import { markSeconds } from '../../../../../src/commands/backup/proof.ts';
+import { RealClock } from '../../../../../src/host/real-clock.ts';
 import { sleep } from '../../../../support/wait.mjs';
 
 afterEach(() => vi.useRealTimers());
@@ -17,7 +18,7 @@ it('asks for the leases of changed keys first, and for the others of a large clu
     if (isAway) throw new RpcError({ code: Code.Unavailable, message: 'away' });
     return { grantedTTL: ID === 7n ? markSeconds : Number(ID) + 1000 };
   };
-  const times = new LeaseTimes({ call } as unknown as Client, 1);
+  const times = new LeaseTimes({ call } as unknown as Client, 1, new RealClock());
   await times.look();
   for (const id of [1999n, 2000n, 3000n]) times.see(id);
   isAway = true;
@@ -47,7 +48,7 @@ it('does not hold up changes if more leases are granted than the cluster answers
     await sleep(answerMs);
     return { grantedTTL: Number(ID) };
   };
-  const times = new LeaseTimes({ call } as unknown as Client, 1);
+  const times = new LeaseTimes({ call } as unknown as Client, 1, new RealClock());
   const leases = Array.from({ length: 1000 }, (_, i) => BigInt(i + 1));
   for (const id of leases) times.see(id);
   const found = new Map<bigint, number>();

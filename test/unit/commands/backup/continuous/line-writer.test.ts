@@ -12,6 +12,7 @@ import { Scratch } from '../../../../../src/commands/backup/continuous/scratch.t
 import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
 import { KeyRing } from '../../../../../src/commands/backup/key-ring.ts';
 import { realTool } from '../../../../../src/commands/util/offline.ts';
+import { RealClock } from '../../../../../src/host/real-clock.ts';
 import { MemoryPlace } from '../../../../support/backup-place.ts';
 import { random } from '../../../../support/random.ts';
 
@@ -97,13 +98,12 @@ const writerOf = (
     line,
     clusterId: 'c',
     tail,
-    idle: () => 0,
-    access: () => undefined,
-    bases: () => bases,
+    clock: new RealClock(),
+    facts: { idle: 0, access: undefined },
+    bases,
     beside: async () => [],
     failed,
-    ...(stored && { stored }),
-    drained: () => undefined,
+    ...(stored && { recovered: stored }),
   });
 
 it('soon stores what was changed while no run watched', async () => {
