@@ -21,8 +21,6 @@ const waitMsMax = 1000;
  * leases of the cluster are new to it, and the cluster has other work.
  */
 const bareMax = 500;
-/** TTL for a lease that expired before its TTL could be requested. Its real TTL was short, too. */
-const shortSeconds = 5;
 
 export class LeaseTimes {
   readonly #client: Client;
@@ -40,7 +38,7 @@ export class LeaseTimes {
   readonly #bareAsked = new Set<bigint>();
   /** The next leases without changed keys to request. Each call of `take` chooses some. */
   #bareNext: bigint[] = [];
-  /** A request has failed since the last call of `take`. */
+  /** A request has failed since the last call of `askSoon`. */
   #hasFailed = false;
   /** Each sends one request after the other. */
   readonly #askers = new Set<Promise<void>>();
@@ -88,17 +86,22 @@ export class LeaseTimes {
     this.#wanted = this.#wanted.filter((id) => this.#known.has(id));
   }
 
+  /** Requests the missing TTLs without waiting for them. A lease may expire long before its changes can be stored. */
+  askSoon(): void {
+    this.#hasFailed = false;
+    while (this.#askers.size < asksMax && this.#wanted.length + this.#bareNext.length > 0) {
+      const asker: Promise<void> = this.#ask().finally(() => this.#askers.delete(asker));
+      this.#askers.add(asker);
+    }
+  }
+
   /**
    * Returns everything learned since the last call, and waits a moment for more. If the cluster does
    * not answer, the next call tries again.
    */
   async take(): Promise<readonly LeaseRecord[]> {
     this.#bareNext = [...this.#bare].slice(0, bareMax);
-    this.#hasFailed = false;
-    while (this.#askers.size < asksMax) {
-      const asker: Promise<void> = this.#ask().finally(() => this.#askers.delete(asker));
-      this.#askers.add(asker);
-    }
+    this.askSoon();
     let timer: Timer | undefined;
     const late = new Promise<void>((resolve) => (timer = this.#clock.after(waitMsMax, resolve)));
     await Promise.race([Promise.all(this.#askers), late]).finally(() => timer?.cancel());
@@ -114,7 +117,8 @@ export class LeaseTimes {
         // Leave out the marks of backups. A mark proves that the cluster has everything written
         // before it, and a store restored from this line may have less.
         const isMark = this.#bareAsked.delete(id) && grantedTTL === markSeconds;
-        if (!isMark) this.#found.push({ type: RecordType.lease, id, ttlSeconds: grantedTTL > 0 ? grantedTTL : shortSeconds });
+        // The TTL of an expired lease stays unknown, so that a restore reports its guess.
+        if (!isMark && grantedTTL > 0) this.#found.push({ type: RecordType.lease, id, ttlSeconds: grantedTTL });
       } catch (error) {
         if (this.#bareAsked.delete(id)) this.#bare.add(id);
         else this.#wanted.push(id);

@@ -7,6 +7,7 @@
  */
 import { hostname } from 'node:os';
 import { BackupError } from '../backup-error.ts';
+import type { Compaction } from './compactions.ts';
 import type { Tail } from './tail.ts';
 
 const formatVersion = 1;
@@ -29,6 +30,8 @@ export interface LineState {
   readonly idle: number;
   /** `accessOf` at the last base. Absent if the cluster does not report it (etcd 3.4). */
   readonly access?: number | undefined;
+  /** The last known compaction. If no change has followed it, no piece has its record yet. */
+  readonly compaction?: Compaction | undefined;
   readonly keyId?: string;
   readonly recipients?: readonly string[];
   /**
@@ -42,7 +45,11 @@ export interface LineState {
   readonly fault?: string | undefined;
 }
 
-export function stateOf(tail: Tail, sealed: boolean, rest: Pick<LineState, 'clusterId' | 'idle' | 'timeMs' | 'access'>): LineState {
+export function stateOf(
+  tail: Tail,
+  sealed: boolean,
+  rest: Pick<LineState, 'clusterId' | 'idle' | 'timeMs' | 'access' | 'compaction'>,
+): LineState {
   return { format: formatVersion, host: hostname(), revision: tail.last, tail: tail.sums(sealed), ...rest };
 }
 
@@ -64,6 +71,7 @@ export function parseState(text: Uint8Array, name: string): LineState {
     [state.revision, state.timeMs, state.idle].every(Number.isSafeInteger) &&
     Array.isArray(state.tail) &&
     state.tail.every((sum) => typeof sum === 'string') &&
+    (state.compaction === undefined || [state.compaction?.compacted, state.compaction?.revision].every(Number.isSafeInteger)) &&
     (state.bases === undefined || Array.isArray(state.bases));
   if (!isSound) throw new BackupError(`${name} does not tell how far a continuous backup is`);
   return state as LineState;

@@ -36,8 +36,6 @@ const togetherBytesMax = 32 * 1024 * 1024;
 const removedAtOnce = 16;
 /** The file of a line lists at most this many bases, so that it stays small. */
 const basesMax = 100;
-/** After this many merges in a row whose small pieces could not be removed, stop merging. */
-const refusalsMax = 3;
 /** Limit for changes that the place has not stored yet. When it is reached, the watch pauses. */
 export const waitingBytesMax = 64 * 1024 * 1024;
 /**
@@ -60,7 +58,7 @@ const replacedMsMax = 300_000;
 class PlaceReplaced extends BackupError {}
 
 /** The parts of `LineState` that the recorder keeps up to date. */
-export type ClusterFacts = { -readonly [K in 'idle' | 'access']: LineState[K] };
+export type ClusterFacts = { -readonly [K in 'idle' | 'access' | 'compaction']: LineState[K] };
 
 export interface LineWriterOptions {
   readonly clock: Clock;
@@ -79,7 +77,7 @@ export interface LineWriterOptions {
   /** Names of the bases that the line already has. */
   readonly bases: readonly string[];
   /**
-   * Returns records that belong to the changes but did not arrive with them: the TTLs of leases.
+   * Returns records that belong to the changes but did not arrive with them: the TTLs of leases, and compactions.
    */
   beside(): Promise<readonly PieceRecord[]>;
   /** Called when the place refuses a piece. Not called again until it has accepted one. */
@@ -88,6 +86,8 @@ export interface LineWriterOptions {
   recovered?(revision: number): void;
   /** Called when the place has accepted a piece, or the line's state (with 0 `bytes`). */
   stored?(stored: { readonly revision: number; readonly untilMs: number; readonly bytes: number }): void;
+  /** Called when merged pieces cannot be removed. Not called again until some were. */
+  cannotRemove?(why: string): void;
   /** Called when nothing more is written, since another place is there now. `end` throws then. */
   replaced?(): void;
 }
@@ -134,7 +134,7 @@ export class LineWriter {
   #together: Written[] = [];
   /** The last merge. Only one at a time, since each keeps its pieces in memory. */
   #merging: Promise<void> = Promise.resolve();
-  #refusals = 0;
+  #canRemove = true;
   /** A file that the place must have: the last piece, or the line's file before there is one. */
   #newest: string | undefined;
 
@@ -311,7 +311,6 @@ export class LineWriter {
         }
         await pause(clock, pauseMs, this.#hurry.signal);
       }
-    if (this.#refusals >= refusalsMax) return;
     this.#together.push({ name, line, from, to, timeMs, packed, contentBytes, note });
     const togetherBytes = this.#together.reduce((sum, piece) => sum + piece.contentBytes, 0);
     if (this.#together.length < togetherMax && togetherBytes < togetherBytesMax) return;
@@ -324,7 +323,7 @@ export class LineWriter {
 
   /**
    * Writes the merged piece first, then removes the small ones. If the place does not allow
-   * removing files, both remain. This is harmless, since they contain the same changes.
+   * removing files, both remain, and a restore still needs only the merged one.
    */
   async #putTogether(): Promise<void> {
     const { place, line, seal } = this.#options;
@@ -342,12 +341,13 @@ export class LineWriter {
       if (pieces.some(({ name }) => name === this.#newest)) this.#newest = merged;
       for (let i = 0; i < pieces.length; i += removedAtOnce)
         await Promise.all(pieces.slice(i, i + removedAtOnce).map(({ name }) => place.remove(name)));
-      this.#refusals = 0;
+      this.#canRemove = true;
     } catch (error) {
-      // This call rethrows programming errors. If files can never be removed, merging would only
-      // fill the place.
-      placeErrorText(error);
-      if (isWritten) this.#refusals++;
+      // This call rethrows programming errors.
+      const why = placeErrorText(error);
+      if (!isWritten) return;
+      if (this.#canRemove) this.#options.cannotRemove?.(why);
+      this.#canRemove = false;
     }
   }
 

@@ -21,7 +21,7 @@
  */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
-import { brotliCompress, brotliDecompressSync, constants, inflateRawSync } from 'node:zlib';
+import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants, inflateRawSync } from 'node:zlib';
 import type { DiskFile } from '../../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
 import type { Seal } from '../encryption.ts';
@@ -43,6 +43,8 @@ const recordsBytesMax = 2 ** 30;
 /** Compressed bytes that Node's threads return at once. Its default of 16 KiB takes a third more time. */
 const packedBytesMax = 1024 * 1024;
 const packedBytesMin = 64;
+/** Smaller records are compressed at once: that takes less time than waking a thread. */
+const inlineBytesMax = 16 * 1024;
 const partMark = 6;
 const partHeaderBytes = 5;
 const compress = promisify(brotliCompress);
@@ -76,7 +78,7 @@ export function parsePieceName(name: string): PieceName | undefined {
 export async function pack(records: Uint8Array): Promise<Buffer> {
   const chunkSize = Math.min(packedBytesMax, records.length + packedBytesMin);
   const params = { [constants.BROTLI_PARAM_QUALITY]: quality, [constants.BROTLI_PARAM_SIZE_HINT]: records.length };
-  const packed = await compress(records, { params, chunkSize });
+  const packed = await (records.length > inlineBytesMax ? compress : brotliCompressSync)(records, { params, chunkSize });
   const header = Buffer.alloc(partHeaderBytes, partMark);
   header.writeUInt32LE(packed.length, 1);
   // The compressed bytes are a view of a larger buffer, and the copy is kept for minutes.

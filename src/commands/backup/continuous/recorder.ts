@@ -21,12 +21,14 @@ import type { BaseOptions } from '../make.ts';
 import { pause } from '../pause.ts';
 import type { Place } from '../place.ts';
 import { isFull } from '../prune.ts';
+import { type Compaction, findCompaction } from './compactions.ts';
 import { Follower, type FollowerOptions, LineEnded, SetBack } from './follower.ts';
 import { accessOf, hasFewerIdle, hasSameKey, idleOf, type Joined, lineToJoin } from './joining.ts';
 import { LeaseTimes } from './lease-times.ts';
 import { LineWriter } from './line-writer.ts';
 import { revisionOf } from './reach.ts';
 import { judgeWatch, nextState, type RecorderState, type WatchProgress } from './recorder-state.ts';
+import { RecordType } from './records.ts';
 import { type Failing, Standing } from './standing.ts';
 import { Tail } from './tail.ts';
 
@@ -164,6 +166,10 @@ class ChainRecorder {
   #baseRetryMs: number;
   #progress: WatchProgress;
   #watchRefusals = 0;
+  /** Compactions that wait for the next segment. */
+  readonly #compactions: Compaction[];
+  /** The last revision, and the time, at which compactions were checked. */
+  #compactionCheck = { revision: 0, atMs: 0 };
   /** The last heartbeat. The chain's file may still contain the fault of an earlier run. */
   #noted: { readonly fault: string | undefined; readonly atMs: number };
 
@@ -204,6 +210,8 @@ class ChainRecorder {
     this.#baseRetryMs = start.base === undefined ? tickMs : retryMsMax;
     this.#progress = { revision: tail.last, partialRows: 0, atMs: clock.mono() };
     this.#noted = { fault: '', atMs: clock.mono() };
+    const compaction = joined?.state.compaction;
+    this.#compactions = compaction === undefined ? [] : [compaction];
     this.#standing = new Standing(tail, start.coveredMs, clock);
     this.#writer = new LineWriter({
       ...start,
@@ -211,9 +219,16 @@ class ChainRecorder {
       place: session.place,
       line: this.#id,
       newest: joined?.last?.name,
-      facts: { idle: start.idle, access: joined?.state.access },
+      facts: { idle: start.idle, access: joined?.state.access, compaction },
       bases: joined?.bases ?? [],
-      beside: () => leases.take(),
+      beside: async () => [
+        ...(await leases.take()),
+        ...this.#compactions.splice(0).map((one) => ({ ...one, type: RecordType.compaction })),
+      ],
+      cannotRemove: (why) =>
+        options.log(
+          `merged change segments cannot be removed, so files pile up: ${why}; allow deletion, or run \`backup prune\` as a user who may delete`,
+        ),
       failed: (error) => {
         this.#tell(error);
         // Old backups are removed only after a new one was made. So make one now, since `--keep` may free space.
@@ -253,6 +268,7 @@ class ChainRecorder {
     const results = await Promise.allSettled([
       this.#repeat(0, () => this.#watch()),
       this.#repeat(tickMs, () => this.#tick()),
+      this.#repeat(tickMs, () => this.#checkCompaction()),
       this.#repeat(probeMs, () => this.#probe()),
       this.#repeat(probeMs, () => this.#heartbeat()),
       this.#untilBaseIsDue(baseDueMs).then(() => this.#repeat(0, () => this.#makeBase())),
@@ -297,6 +313,24 @@ class ChainRecorder {
 
   async #tick(): Promise<number> {
     this.#standing.beat();
+    this.#start.leases.askSoon();
+    return tickMs;
+  }
+
+  /** Records compactions, so that a restore is no larger than the cluster was. An idle cluster is asked less often. */
+  async #checkCompaction(): Promise<number> {
+    const check = { revision: this.#tail.last, atMs: this.#options.clock.mono() };
+    const last = this.#compactionCheck;
+    if (this.#state !== 'draining' && check.revision === last.revision && check.atMs - last.atMs < probeMs) return tickMs;
+    this.#compactionCheck = check;
+    const { facts } = this.#writer;
+    try {
+      const found = await findCompaction(this.#session.client, this.#session.timeoutMs, facts.compaction?.compacted ?? 1);
+      if (found !== undefined) this.#compactions.push((facts.compaction = found));
+    } catch (error) {
+      // The other steps report a cluster that does not answer.
+      if (!(error instanceof RpcError)) throw error;
+    }
     return tickMs;
   }
 
@@ -459,6 +493,7 @@ class ChainRecorder {
       this.#follower.tryUndivided();
       await this.#waitUntil(changeWaitMs / 2, () => tail.last > last);
     }
+    if (tail.last >= revision) await this.#checkCompaction();
     this.#end();
     if (tail.last >= revision) return undefined;
     return this.#standing.fault ?? (revision === Infinity ? 'the cluster does not answer' : `the cluster is at revision ${revision}`);

@@ -7,11 +7,13 @@
  *   2 lease      id and TTL in seconds; 0 when the lease has ended
  *   3 late       time, revision: later revisions up to this one may have been made at any moment
  *                after this time
+ *   4 compaction compaction revision, and the cluster's revision when the compaction was noticed
  */
 import { bigVarintSize, varintSize, writeBigVarint, writeVarint } from '../../../base/varint.ts';
 import { BackupError } from '../backup-error.ts';
+import type { Compaction } from './compactions.ts';
 
-export const RecordType = { revision: 1, lease: 2, late: 3 } as const;
+export const RecordType = { revision: 1, lease: 2, late: 3, compaction: 4 } as const;
 
 /** A row of the `key` bucket. Its index among the rows of its revision is its sub revision. */
 export interface ChangedRow {
@@ -40,7 +42,11 @@ export interface LateRecord {
   readonly until: number;
 }
 
-export type PieceRecord = RevisionRecord | LeaseRecord | LateRecord;
+export interface CompactionRecord extends Compaction {
+  readonly type: typeof RecordType.compaction;
+}
+
+export type PieceRecord = RevisionRecord | LeaseRecord | LateRecord | CompactionRecord;
 
 const startBytes = 64 * 1024;
 /** Bytes of a length that is written before it is known. */
@@ -76,6 +82,7 @@ export class RecordWriter {
         at += value.length;
       }
     } else if (record.type === RecordType.lease) at = writeVarint(into, writeBigVarint(into, at, record.id), record.ttlSeconds);
+    else if (record.type === RecordType.compaction) at = writeVarint(into, writeVarint(into, at, record.compacted), record.revision);
     else at = writeVarint(into, writeVarint(into, at, record.sinceMs), record.until);
     this.#used = at;
   }
@@ -124,6 +131,7 @@ const lengthMark = (value: Uint8Array, tombstone: boolean): number => value.leng
 function sizeOf(record: PieceRecord): number {
   if (record.type === RecordType.lease) return bigVarintSize(record.id) + varintSize(record.ttlSeconds);
   if (record.type === RecordType.late) return varintSize(record.sinceMs) + varintSize(record.until);
+  if (record.type === RecordType.compaction) return varintSize(record.compacted) + varintSize(record.revision);
   let bytes = varintSize(record.main) + varintSize(record.timeMs);
   for (const { tombstone, value } of record.rows) bytes += varintSize(lengthMark(value, tombstone)) + value.length;
   return bytes;
@@ -170,6 +178,7 @@ export function* recordsIn(bytes: Uint8Array, name: string): Generator<PieceReco
       yield { type, main, timeMs, rows };
     } else if (type === RecordType.lease) yield { type, id: BigInt.asIntN(64, big()), ttlSeconds: number() };
     else if (type === RecordType.late) yield { type, sinceMs: number(), until: number() };
+    else if (type === RecordType.compaction) yield { type, compacted: number(), revision: number() };
     else at = end;
     if (at !== end) throw damaged(name);
   }

@@ -69,3 +69,13 @@ it('does not hold up changes if more leases are granted than the cluster answers
   expect([found.size, found.get(1n), found.get(1000n)]).toEqual([1000, 1, 1000]);
   expect(asked).toHaveLength(1000);
 });
+
+it('learns a TTL before the changes are stored, and invents none for an expired lease', async () => {
+  const alive = new Set([1n]);
+  const call = async (_: unknown, { ID }: { ID: bigint }): Promise<unknown> => ({ grantedTTL: alive.has(ID) ? 3600 : 0 });
+  const times = new LeaseTimes({ call } as unknown as Client, 1, new RealClock());
+  for (const id of [1n, 2n]) times.see(id);
+  times.askSoon();
+  alive.clear();
+  expect(await times.take()).toMatchObject([{ id: 1n, ttlSeconds: 3600 }]);
+});

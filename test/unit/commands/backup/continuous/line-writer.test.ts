@@ -85,6 +85,8 @@ function fail(error: unknown): void {
   throw error;
 }
 
+const refusedRemovals: string[] = [];
+
 const writerOf = (
   place: MemoryPlace,
   tail: Tail,
@@ -103,6 +105,7 @@ const writerOf = (
     bases,
     beside: async () => [],
     failed,
+    cannotRemove: (why) => refusedRemovals.push(why),
     ...(stored && { recovered: stored }),
   });
 
@@ -306,7 +309,7 @@ it('writes new changes while the merge of earlier ones takes long', { timeout: 6
   expect([place.files.size, await restorable(place)]).toEqual([4, 213]);
 });
 
-it('goes on merging after a failure that passed, and stops where nothing may be removed', { timeout: 60_000 }, async () => {
+it('goes on merging after a failure that passed, and where nothing may be removed', { timeout: 60_000 }, async () => {
   const filesAfter = async (count: number, fails: (what: 'write' | 'remove', merges: number) => boolean): Promise<number> => {
     const place = new MemoryPlace('place', () => 0);
     const tail = new Tail(10);
@@ -339,5 +342,7 @@ it('goes on merging after a failure that passed, and stops where nothing may be 
   };
   expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'write')).toBe(201);
   expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'remove')).toBe(202);
-  expect(await filesAfter(800, (what) => what === 'remove')).toBe(803);
+  refusedRemovals.length = 0;
+  expect(await filesAfter(800, (what) => what === 'remove')).toBe(804);
+  expect(refusedRemovals).toHaveLength(1);
 });

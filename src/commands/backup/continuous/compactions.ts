@@ -1,0 +1,39 @@
+/** Finds out up to which revision a cluster is compacted. Neither a watch nor a member's status reports that. */
+import { KV } from '../../../api/gen/methods.ts';
+import { RpcError } from '../../../api/status.ts';
+import { utf8 } from '../../../base/bytes.ts';
+import type { Client } from '../../../client/client.ts';
+import { reasonOf } from '../../../client/errors.ts';
+
+/** When the cluster was at `revision`, its history before `compacted` was gone. */
+export interface Compaction {
+  readonly compacted: number;
+  readonly revision: number;
+}
+
+/**
+ * Takes one read of a single key, and after a compaction a binary search with such reads.
+ * @param known  the last known compaction revision, at least 1
+ * @returns undefined if there is no later compaction
+ * @throws RpcError
+ */
+export async function findCompaction(client: Client, timeoutMs: number, known: number): Promise<Compaction | undefined> {
+  /** The cluster's revision; undefined if the given one is compacted. */
+  const read = async (revision: number): Promise<number | undefined> => {
+    try {
+      return (await client.call(KV.range, { key: utf8('health'), countOnly: true, revision }, { timeoutMs })).header?.revision ?? 0;
+    } catch (error) {
+      if (error instanceof RpcError && reasonOf(error.status) === 'compacted') return undefined;
+      throw error;
+    }
+  };
+  if ((await read(known)) !== undefined) return undefined;
+  const revision = (await read(0)) ?? 0;
+  let [gone, readable] = [known, revision];
+  while (readable - gone > 1) {
+    const middle = Math.floor((gone + readable) / 2);
+    if ((await read(middle)) === undefined) gone = middle;
+    else readable = middle;
+  }
+  return readable > known ? { compacted: readable, revision } : undefined;
+}
