@@ -5,7 +5,6 @@ import { rpcFailure } from '../cli/rpc-failure.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { ioText } from '../process/io-text.ts';
-import { pastMomentOf } from '../cli/moment-flag.ts';
 import type * as offlineTools from '../util/offline.ts';
 import { dataDirOf } from '../util/run-tool.ts';
 import type * as backupTools from './backups.ts';
@@ -129,15 +128,7 @@ export async function withPlace<T>(
 
 /** Value of `--at` in ms; undefined if not given. */
 export async function atMs(inv: Invocation): Promise<number | undefined> {
-  const text = inv.flags.string('at');
   if (!inv.flags.given('at')) return undefined;
-  const { NumberError, parseDuration } = await import('../text/go-numbers.ts');
-  const ms = pastMomentOf(text);
-  if (!Number.isNaN(ms)) return ms;
-  try {
-    return Date.now() - Math.abs(parseDuration(text));
-  } catch (error) {
-    if (!(error instanceof NumberError)) throw error;
-    throw badArgs('--at takes a time such as 2026-01-31T08:00Z or 14:30, or 36h for so long ago');
-  }
+  const { parsePastTime } = await import('../cli/time-flag.ts');
+  return parsePastTime(inv.flags.string('at')).epochMs;
 }

@@ -6,8 +6,7 @@ import { clientOptions } from '../cli/client-options.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { stderr } from '../process/output.ts';
-import { NumberError, parseDuration } from '../text/go-numbers.ts';
-import { pastMomentOf, skewMs } from '../cli/moment-flag.ts';
+import { parsePastTime, skewMs } from '../cli/time-flag.ts';
 
 /** After a member has named the revision, the others have this much time to answer, ms. */
 const othersMs = 1000;
@@ -21,15 +20,10 @@ interface Question {
 
 /** @throws CommandError */
 function questionOf(text: string): Question {
-  const second = Math.floor(pastMomentOf(text) / 1000);
-  if (!Number.isNaN(second)) return { query: `at=${Math.max(0, second)}`, when: `at ${new Date(second * 1000).toISOString()}` };
-  try {
-    const ms = parseDuration(text);
-    if (ms >= 0) return { query: `ago=${Math.round(ms) / 1000}`, when: `${text} ago` };
-  } catch (error) {
-    if (!(error instanceof NumberError)) throw error;
-  }
-  throw badArgs(`${JSON.stringify(text)} is no time: write 10m, 14:30, or 2026-03-01T10:00:00Z`);
+  const { epochMs, agoMs } = parsePastTime(text);
+  if (agoMs !== undefined) return { query: `ago=${Math.round(agoMs) / 1000}`, when: `${text.replace(/^-| ago$/g, '')} ago` };
+  const second = Math.floor(epochMs / 1000);
+  return { query: `at=${Math.max(0, second)}`, when: `at ${new Date(second * 1000).toISOString()}` };
 }
 
 interface Answer {

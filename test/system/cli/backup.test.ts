@@ -187,7 +187,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
       [['run', '--to=x', '-w', 'protobuf'], 4, 'protobuf not supported'],
       [['list', '--from=nowhere'], 1, 'nowhere is not there'],
       [['restore', '--from=.'], 1, 'no backup in .'],
-      [['restore', '--from=.', '--at=yesterday'], 128, '--at takes a time'],
+      [['restore', '--from=.', '--at=yesterday'], 128, 'not a valid time'],
     ];
     for (const [words, code, text] of wrong) {
       const r = await backup(...words);
@@ -278,7 +278,7 @@ describe('in a bucket', { timeout: 120_000 }, () => {
     const [nobody = 0] = await freePorts(1);
     const wrong: readonly (readonly [readonly string[], Readonly<Record<string, string>>, string])[] = [
       [list, { AWS_SECRET_ACCESS_KEY: 'wrong' }, 's3://bucket/x: SignatureDoesNotMatch'],
-      [list, { AWS_ACCESS_KEY_ID: '' }, 'nothing says who asks for the bucket; set AWS_ACCESS_KEY_ID'],
+      [list, { AWS_ACCESS_KEY_ID: '' }, 'no credentials found; set AWS_ACCESS_KEY_ID'],
       [['list', '--from=s3://no-such-bucket'], {}, 's3://no-such-bucket: NoSuchBucket'],
       [['run', '--to=s3://no-such-bucket'], {}, 'NoSuchBucket'],
       [['list', '--from=s3://'], {}, 's3:// names no bucket'],

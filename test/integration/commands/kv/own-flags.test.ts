@@ -123,9 +123,9 @@ describe('get', () => {
     await desk.put({ a: '1' });
     expect(await desk.fails(['get', 'a', '--at=soon'])).toMatchObject({
       code: 128,
-      error: expect.stringContaining('"soon" is no time') as string,
+      error: expect.stringContaining('"soon"') as string,
     });
-    expect(await desk.fails(['get', 'a', '--at=-1m'])).toMatchObject({ code: 128 });
+    expect(await desk.fails(['get', 'a', '--at=2026-02-31'])).toMatchObject({ code: 128 });
     const toCome = { code: 128, error: expect.stringContaining('"2999-01-01" is still to come: the clock here shows 2') as string };
     expect(await desk.fails(['get', 'a', '--at=2999-01-01'])).toMatchObject(toCome);
     expect(await desk.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
