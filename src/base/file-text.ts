@@ -7,6 +7,11 @@ export function markedEncoding(head: Uint8Array): 'utf-16le' | 'utf-16be' | unde
   return head[0] === 0xfe && head[1] === 0xff ? 'utf-16be' : undefined;
 }
 
+/** Decodes UTF-8, or UTF-16 with a byte order mark, and removes the mark. Invalid bytes become U+FFFD. */
+export function decodeText(bytes: Uint8Array): string {
+  return new TextDecoder(markedEncoding(bytes) ?? 'utf-8').decode(bytes);
+}
+
 /**
  * Decodes a text file: removes the byte order mark, and ends every line with a newline.
  *
@@ -16,7 +21,7 @@ export function markedEncoding(head: Uint8Array): 'utf-16le' | 'utf-16be' | unde
 export function fileText(bytes: Uint8Array): string {
   const encoding = markedEncoding(bytes);
   if (encoding === undefined && !isUtf8(bytes)) throw new TypeError(`invalid UTF-8 in line ${lineOfFault(bytes)}: save the file as UTF-8`);
-  return new TextDecoder(encoding ?? 'utf-8').decode(bytes).replace(/\r\n?/g, '\n');
+  return decodeText(bytes).replace(/\r\n?/g, '\n');
 }
 
 /**

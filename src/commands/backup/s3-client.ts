@@ -8,8 +8,11 @@ import { createHash, type Hash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BackupError } from './backup-error.ts';
+import { CredentialCache } from './s3-credential-cache.ts';
+import { IssuerUnavailable } from './s3-credential-providers.ts';
+import type { Credentials } from './s3-credentials.ts';
 import { Http, type HttpAnswer, type HttpRequest } from './s3-http.ts';
-import type { Credentials, S3Settings } from './s3-settings.ts';
+import type { S3Settings } from './s3-settings.ts';
 import { rootOf, textOf } from './s3-xml.ts';
 
 /**
@@ -53,7 +56,8 @@ const passing = new Set([
   'TooManyRequestsException',
 ]);
 const passingStatuses: readonly number[] = [408, 429, 500, 502, 503, 504, 509];
-const outdatedCredentials: readonly string[] = ['ExpiredToken', 'ExpiredTokenException', 'RequestExpired', 'TokenRefreshRequired'];
+/** Services refuse expired or revoked credentials with any of these, and with error codes of their own. */
+const refusalStatuses: readonly number[] = [400, 401, 403];
 
 export interface Ask {
   readonly query?: Readonly<Record<string, string>>;
@@ -93,14 +97,14 @@ export class S3Client {
   readonly #stop: AbortSignal | undefined;
   readonly #time: S3Time;
   readonly #http: Http;
-  #credentials: Credentials;
+  readonly #credentials: CredentialCache;
   /** How far the service's clock is ahead of this machine's. */
   #skewMs = 0;
 
   constructor(name: string, settings: S3Settings, stop: AbortSignal | undefined, time: S3Time = realTime) {
     this.#name = name;
     this.#settings = settings;
-    this.#credentials = settings;
+    this.#credentials = new CredentialCache(settings.loadCredentials, () => time.now() + this.#skewMs);
     this.#stop = stop;
     this.#time = time;
     this.#http = new Http(settings);
@@ -118,28 +122,36 @@ export class S3Client {
     const headers = { ...ask.headers, ...checksums(ask.body) };
     const stop = method === 'DELETE' ? undefined : this.#stop;
     const bodyMs = Math.ceil((ask.body?.length ?? 0) / bytesPerMsMin);
+    /** The first refusal. It is final unless a reload gives other credentials. */
+    let refusal: { readonly credentials: Credentials; readonly answer: Answer } | undefined;
     for (let attempt = 1; ; attempt++) {
       stop?.throwIfAborted();
       const leaving = this.#stop?.aborted === true;
       const limitMs = ask.timeoutMs ?? Math.min(timeoutMsMax, timeoutMs * 2 ** (attempt - 1)) + bodyMs;
-      const timeout = this.#time.limit(leaving ? farewellMs : limitMs);
+      let credentials: Credentials | undefined;
       let answer: Answer | undefined;
       let failed: unknown;
       try {
-        answer = await this.#once(url, {
-          method,
-          headers,
-          body: ask.body,
-          signal: AbortSignal.any([timeout, ...(stop === undefined ? [] : [stop])]),
-        });
+        credentials = await this.#credentials.get(leaving ? this.#time.limit(farewellMs) : stop);
+        if (refusal !== undefined && areSame(credentials, refusal.credentials)) answer = refusal.answer;
+        else {
+          const signal = AbortSignal.any([this.#time.limit(leaving ? farewellMs : limitMs), ...(stop === undefined ? [] : [stop])]);
+          answer = await this.#once(url, credentials, { method, headers, body: ask.body, signal });
+        }
       } catch (error) {
         failed = error;
       }
       // The service may send status 200 before it knows whether the operation succeeds.
       if (answer !== undefined && statuses.includes(answer.status) && !(answer.status === 200 && answer.code !== '')) return answer;
       stop?.throwIfAborted();
-      if (attempt === attempts || leaving || !this.#mayPass(answer))
-        throw answer === undefined ? this.#unanswered(url, failed) : this.refused(name, answer);
+      const isLast = attempt === attempts || leaving;
+      const isTemporary = credentials === undefined ? failed instanceof IssuerUnavailable : this.#mayPass(answer);
+      if (!isTemporary && refusal === undefined && credentials !== undefined && answer && refusalStatuses.includes(answer.status)) {
+        refusal = { credentials, answer };
+        this.#credentials.refuse(credentials);
+        if (!isLast) continue;
+      }
+      if (isLast || !isTemporary) throw answer === undefined ? this.#unanswered(url, failed) : this.refused(name, answer);
       await this.#time.pause(pauseMs * 2 ** attempt * (0.5 + this.#time.random() / 2), stop).catch(() => stop?.throwIfAborted());
     }
   }
@@ -151,8 +163,7 @@ export class S3Client {
     return new URL(`${bucketUrl}/${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`);
   }
 
-  async #once(url: URL, request: HttpRequest): Promise<Answer> {
-    const { accessKeyId, secretAccessKey, sessionToken } = this.#credentials;
+  async #once(url: URL, { accessKeyId, secretAccessKey, sessionToken }: Credentials, request: HttpRequest): Promise<Answer> {
     const signer = new AwsV4Signer({
       method: request.method,
       url: url.href,
@@ -171,27 +182,15 @@ export class S3Client {
     return { ...answer, code: codeOf(answer) };
   }
 
-  /**
-   * Whether another attempt may succeed. Corrects the clock difference and outdated credentials for
-   * it.
-   */
+  /** Whether another attempt with the same credentials may succeed. Corrects the clock difference for it. */
   #mayPass(answer: Answer | undefined): boolean {
     if (answer === undefined) return true;
     const { status, headers, code } = answer;
     if (passingStatuses.includes(status) || passing.has(code)) return true;
-    // An answer to HEAD has no body, and therefore no error code.
-    const areOutdated = outdatedCredentials.includes(code) || (status === 400 && code === '');
-    if (areOutdated && this.#renewed()) return true;
     const skewMs = Date.parse(headers.date ?? '') - this.#time.now();
     if ((status !== 403 && status !== 400) || !(Math.abs(skewMs - this.#skewMs) > skewMaxMs)) return false;
     this.#skewMs = skewMs;
     return true;
-  }
-
-  #renewed(): boolean {
-    const old = this.#credentials;
-    this.#credentials = this.#settings.renew();
-    return this.#credentials.accessKeyId !== old.accessKeyId || this.#credentials.sessionToken !== old.sessionToken;
   }
 
   #unanswered(url: URL, error: unknown): BackupError {
@@ -210,6 +209,9 @@ export class S3Client {
     return new BackupError(what, remedyFor(status, code, headerOf(headers, 'location')));
   }
 }
+
+const areSame = (a: Credentials, b: Credentials): boolean =>
+  a.accessKeyId === b.accessKeyId && a.secretAccessKey === b.secretAccessKey && a.sessionToken === b.sessionToken;
 
 function remedyFor(status: number, code: string, location: string): string | undefined {
   if (code === 'InvalidObjectState')

@@ -1,9 +1,4 @@
-/**
- * Finds the credentials for a bucket in the same order as AWS's programs: first environment
- * variables, then the profile. Credentials that another service issues (roles, single sign-on,
- * instance roles) are not requested. The error message explains how to get them with `aws`.
- */
-import { spawnSync } from 'node:child_process';
+/** Decides where the credentials for a bucket come from. `s3-credential-providers.ts` fetches them. */
 import { BackupError } from './backup-error.ts';
 import type { Env, Profile, Settings } from './s3-profile.ts';
 
@@ -11,43 +6,75 @@ export interface Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken: string | undefined;
+  /** Undefined if they do not expire, or if their source does not say when. */
+  readonly expiresMs?: number | undefined;
 }
 
-const commandMs = 60_000;
-const commandBytesMax = 64 * 1024;
-/** Settings and variables which show that another service issues the credentials. */
-const elsewhere = [
-  'sso_session',
-  'sso_start_url',
-  'sso_account_id',
-  'login_session',
-  'credential_source',
-  'AWS_WEB_IDENTITY_TOKEN_FILE',
-  'AWS_CONTAINER_CREDENTIALS_RELATIVE_URI',
-  'AWS_CONTAINER_CREDENTIALS_FULL_URI',
-];
+export type CredentialSource =
+  | { readonly kind: 'static'; readonly credentials: Credentials }
+  | { readonly kind: 'process'; readonly command: string; readonly profile: string }
+  | { readonly kind: 'web-identity'; readonly roleArn: string; readonly tokenFile: string; readonly sessionName: string }
+  | { readonly kind: 'container'; readonly url: URL; readonly token: string; readonly tokenFile: string };
 
-/** @throws BackupError */
-export function findCredentials(env: Env, readProfile: () => Profile): Credentials {
-  const id = env['AWS_ACCESS_KEY_ID'] ?? '';
-  const secret = env['AWS_SECRET_ACCESS_KEY'] ?? '';
-  if (id !== '' && secret !== '')
-    return { accessKeyId: id, secretAccessKey: secret, sessionToken: env['AWS_SESSION_TOKEN'] || env['AWS_SECURITY_TOKEN'] || undefined };
-  if (id !== '') throw new BackupError('AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY', 'set both, or neither for a profile');
-  const { name, settings, credentials, config, files, fault } = readProfile();
+/** Settings of a profile for which only AWS's own programs can get credentials. */
+const unsupported = ['sso_session', 'sso_start_url', 'sso_account_id', 'login_session', 'credential_source'];
+const ecsAgent = '169.254.170.2';
+/** The only hosts that may serve container credentials without TLS: this machine, and the agents of ECS and EKS. */
+const plainHosts = /^(localhost|127(\.\d+){3}|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/;
+
+/**
+ * The order is: keys in the environment, the profile, web identity, container credentials.
+ * @throws BackupError if there is no source, or one that is incomplete or not supported
+ */
+export function chooseCredentialSource(env: Env, profile: Profile): CredentialSource {
+  const variable = (key: string): string => env[key] ?? '';
+  const accessKeyId = variable('AWS_ACCESS_KEY_ID');
+  if (accessKeyId !== '') {
+    const secretAccessKey = variable('AWS_SECRET_ACCESS_KEY');
+    if (secretAccessKey === '')
+      throw new BackupError('AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY', 'set both, or neither for a profile');
+    const sessionToken = env['AWS_SESSION_TOKEN'] || env['AWS_SECURITY_TOKEN'] || undefined;
+    return { kind: 'static', credentials: { accessKeyId, secretAccessKey, sessionToken } };
+  }
+
+  const { name, settings, files, fault } = profile;
   if (fault !== undefined) throw fault;
   const setting = (key: string): string => settings.get(key) ?? '';
-  const exported = `\`eval "$(aws configure export-credentials --profile ${name} --format env)"\` before this command sets its credentials`;
-  // The profile's own keys serve only to assume the role.
-  if (setting('role_arn') !== '') throw new BackupError(`the profile ${name} takes a role, which tsetcd cannot do`, exported);
+  // Exported variables could not be renewed, so advise a command.
+  const viaAws = `set AWS_PROFILE to another profile with \`credential_process = aws configure export-credentials --profile ${name}\``;
+  const sessionName = variable('AWS_ROLE_SESSION_NAME') || setting('role_session_name') || 'tsetcd-backup';
+  if (setting('role_arn') !== '') {
+    const isChained = setting('source_profile') !== '' || setting('credential_source') !== '';
+    const tokenFile = setting('web_identity_token_file') || (isChained ? '' : variable('AWS_WEB_IDENTITY_TOKEN_FILE'));
+    // The profile's own keys serve only to assume the role.
+    if (tokenFile === '')
+      throw new BackupError(`the profile ${name} assumes a role with other credentials, which is not supported`, viaAws);
+    return { kind: 'web-identity', roleArn: setting('role_arn'), tokenFile, sessionName };
+  }
   const command = setting('credential_process');
-  const known = keysIn(credentials) ?? (command === '' ? keysIn(config) : printed(command, name));
-  if (known !== undefined) return known;
-  const other = elsewhere.find((key) => (setting(key) || env[key] || '') !== '');
-  if (other !== undefined) throw new BackupError(`the credentials are to come by ${other}, which tsetcd cannot do`, exported);
+  const credentials = keysIn(profile.credentials) ?? (command === '' ? keysIn(profile.config) : undefined);
+  if (credentials !== undefined) return { kind: 'static', credentials };
+  if (command !== '') return { kind: 'process', command, profile: name };
+
+  const tokenFile = variable('AWS_WEB_IDENTITY_TOKEN_FILE');
+  if (tokenFile !== '') {
+    const roleArn = variable('AWS_ROLE_ARN');
+    if (roleArn === '') throw new BackupError('AWS_WEB_IDENTITY_TOKEN_FILE is set without AWS_ROLE_ARN', 'set both');
+    return { kind: 'web-identity', roleArn, tokenFile, sessionName };
+  }
+  const other = unsupported.find((key) => setting(key) !== '');
+  if (other !== undefined) throw new BackupError(`the profile ${name} uses ${other}, which is not supported`, viaAws);
+  const url = containerUrl(env);
+  if (url !== undefined)
+    return {
+      kind: 'container',
+      url,
+      token: variable('AWS_CONTAINER_AUTHORIZATION_TOKEN'),
+      tokenFile: variable('AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'),
+    };
   throw new BackupError(
-    'nothing says who asks for the bucket',
-    `set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to ${files.credentials} as profile ${name}`,
+    'no credentials found for the bucket',
+    `set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them or a credential_process to ${files.credentials} as profile ${name}`,
   );
 }
 
@@ -62,22 +89,12 @@ function keysIn(settings: Settings): Credentials | undefined {
   };
 }
 
-/**
- * Runs the profile's `credential_process` and parses its output. Source: AWS SDKs reference guide,
- * "Process credential provider".
- */
-function printed(command: string, profile: string): Credentials {
-  const what = `credential_process of the profile ${profile}`;
-  const ran = spawnSync('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'], timeout: commandMs, maxBuffer: commandBytesMax });
-  if (ran.status !== 0) throw new BackupError(`${what} failed (${ran.error?.message ?? ran.signal ?? `exit status ${ran.status}`})`);
-  let given: Readonly<Record<string, unknown>>;
-  try {
-    given = Object(JSON.parse(ran.stdout.toString('utf8'))) as typeof given;
-  } catch {
-    throw new BackupError(`${what} did not print JSON`);
-  }
-  const { Version: version, AccessKeyId: id, SecretAccessKey: secret, SessionToken: token } = given;
-  if (version !== 1 || typeof id !== 'string' || typeof secret !== 'string' || id === '' || secret === '')
-    throw new BackupError(`${what} did not print {"Version": 1, "AccessKeyId": …, "SecretAccessKey": …}`);
-  return { accessKeyId: id, secretAccessKey: secret, sessionToken: typeof token === 'string' && token !== '' ? token : undefined };
+function containerUrl(env: Env): URL | undefined {
+  const path = env['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'] ?? '';
+  if (path !== '') return new URL(`http://${ecsAgent}/${path.replace(/^\//, '')}`);
+  const text = env['AWS_CONTAINER_CREDENTIALS_FULL_URI'] ?? '';
+  if (text === '') return undefined;
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url?.protocol === 'https:' || (url?.protocol === 'http:' && plainHosts.test(url.hostname))) return url;
+  throw new BackupError('AWS_CONTAINER_CREDENTIALS_FULL_URI is not allowed', 'use https, a loopback address, or the agent of ECS or EKS');
 }

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { decodeText } from '../../base/file-text.ts';
 import { BackupError } from './backup-error.ts';
 
 export type Env = Readonly<Partial<Record<string, string>>>;
@@ -77,7 +78,7 @@ function pathOf(path: string): string {
 function readSections(file: string): ReadonlyMap<string, Settings> {
   let text: string;
   try {
-    text = readFileSync(file, 'utf8');
+    text = decodeText(readFileSync(file));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return new Map();

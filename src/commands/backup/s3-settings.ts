@@ -3,21 +3,21 @@
  * environment variables and files as other S3 programs.
  */
 import { BackupError } from './backup-error.ts';
-import { type Credentials, findCredentials } from './s3-credentials.ts';
+import type { LoadCredentials } from './s3-credential-cache.ts';
+import { fetchCredentials } from './s3-credential-providers.ts';
+import { chooseCredentialSource } from './s3-credentials.ts';
 import type { HttpRoute } from './s3-http.ts';
 import { type Env, type Profile, readProfile } from './s3-profile.ts';
 import { authorities, proxyFor } from './s3-route.ts';
 
-export type { Credentials } from './s3-credentials.ts';
-
-export interface S3Settings extends Credentials, HttpRoute {
+export interface S3Settings extends HttpRoute {
   /** URL of the bucket, without a slash at its end. */
   readonly bucketUrl: string;
   /** Common beginning of all object names: empty, or with a slash at the end. */
   readonly prefix: string;
   readonly region: string;
-  /** Returns the current credentials. Temporary ones are replaced by new ones when they expire. */
-  renew(): Credentials;
+  /** Reads the files again and asks the issuer, each time. */
+  readonly loadCredentials: LoadCredentials;
 }
 
 /**
@@ -45,42 +45,56 @@ export function s3Settings(place: string, endpoint: string, env: Env): S3Setting
     );
   const profile = readProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
-  const service = endpoint || configuredEndpoint(env, profile);
+  const service = endpoint || configuredEndpoint('s3', env, profile);
   const bucketUrl = service === '' ? urlAtAmazon(bucket, region, env, profile) : urlAt(service, bucket, profile);
-  const url = new URL(bucketUrl);
-  const renew = (): Credentials => findCredentials(env, () => readProfile(env));
+  const routeTo = (url: URL): HttpRoute => ({
+    ca: url.protocol === 'https:' ? authorities(env['AWS_CA_BUNDLE'] || profile.settings.get('ca_bundle') || '', env) : undefined,
+    proxy: proxyFor(url, env),
+  });
+  const stsUrl = (): URL => {
+    const configured = configuredEndpoint('sts', env, profile);
+    return configured === '' ? new URL(`https://sts.${region}.${amazonDomain(region)}`) : parseEndpoint('STS', configured);
+  };
+  // Wrong settings fail here, before any request.
+  if (chooseCredentialSource(env, profile).kind === 'web-identity') stsUrl();
   return {
-    ...renew(),
-    renew,
+    loadCredentials: async (stop) => fetchCredentials(chooseCredentialSource(env, readProfile(env)), { stsUrl, routeTo }, stop),
     bucketUrl,
     prefix: path === '' ? '' : `${path}/`,
     region,
-    ca: url.protocol === 'https:' ? authorities(env['AWS_CA_BUNDLE'] || profile.settings.get('ca_bundle') || '', env) : undefined,
-    proxy: proxyFor(url, env),
+    ...routeTo(new URL(bucketUrl)),
   };
 }
 
 /** Source: AWS SDKs reference guide, "Service-specific endpoints", which also defines the order. */
-function configuredEndpoint(env: Env, { settings, services, found, fault, name, files }: Profile): string {
+function configuredEndpoint(service: 's3' | 'sts', env: Env, { settings, services, found, fault, name, files }: Profile): string {
   const isOn = (text: string | undefined): boolean => text?.toLowerCase() === 'true';
   if (isOn(env['AWS_IGNORE_CONFIGURED_ENDPOINT_URLS'] || settings.get('ignore_configured_endpoint_urls'))) return '';
-  const named = env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'];
+  const named = env[`AWS_ENDPOINT_URL_${service.toUpperCase()}`] || env['AWS_ENDPOINT_URL'];
   if (named) return named;
   if (fault !== undefined) throw fault;
   // If the profile does not exist, its name may be misspelled. Do not continue with Amazon, since
   // the intended profile may name another service.
   if (!found && name !== 'default')
     throw new BackupError(`there is no profile ${name} in ${files.config} or ${files.credentials}`, 'AWS_PROFILE names it');
-  return services.get('s3.endpoint_url') || settings.get('endpoint_url') || '';
+  return services.get(`${service}.endpoint_url`) || settings.get('endpoint_url') || '';
 }
 
 const addressing = (bucket: string, profile: Profile): string =>
   hostName.test(bucket) ? (profile.settings.get('s3.addressing_style') ?? 'auto').toLowerCase() : 'path';
 
-function urlAt(endpoint: string, bucket: string, profile: Profile): string {
+function parseEndpoint(service: string, endpoint: string): URL {
   const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || url.search !== '' || url.hash !== '' || url.username !== '')
-    throw new BackupError(`the S3 endpoint ${endpoint.replace(/\/\/.*@/s, '//')} is no URL of a service`, 'such as https://s3.example.com');
+    throw new BackupError(
+      `the ${service} endpoint ${endpoint.replace(/\/\/.*@/s, '//')} is no URL of a service`,
+      'such as https://s3.example.com',
+    );
+  return url;
+}
+
+function urlAt(endpoint: string, bucket: string, profile: Profile): string {
+  const url = parseEndpoint('S3', endpoint);
   const path = url.pathname.replace(/\/+$/, '');
   if (addressing(bucket, profile) === 'virtual') return `${url.protocol}//${bucket}.${url.host}${path}`;
   return `${url.origin}${path}/${bucket}`;
@@ -96,12 +110,15 @@ const domains: readonly (readonly [begin: string, domain: string])[] = [
   ['eusc-', 'amazonaws.eu'],
 ];
 
-function urlAtAmazon(bucket: string, region: string, env: Env, profile: Profile): string {
+function amazonDomain(region: string): string | undefined {
   if (!/^[a-z0-9-]+$/.test(region)) throw new BackupError(`${region} is no region`, 'such as eu-central-1');
+  return domains.findLast(([begin]) => region.startsWith(begin))?.[1];
+}
+
+function urlAtAmazon(bucket: string, region: string, env: Env, profile: Profile): string {
   const chosen = (name: string): boolean => (env[`AWS_${name.toUpperCase()}`] || profile.settings.get(name) || '').toLowerCase() === 'true';
-  const domain = domains.findLast(([begin]) => region.startsWith(begin))?.[1];
   const service = `s3${chosen('use_fips_endpoint') ? '-fips' : ''}${chosen('use_dualstack_endpoint') ? '.dualstack' : ''}`;
-  const host = `${service}.${region}.${domain}`;
+  const host = `${service}.${region}.${amazonDomain(region)}`;
   // Amazon's wildcard certificates cover a single label before the host, so bucket names with dots
   // go into the path.
   return bucket.includes('.') || addressing(bucket, profile) === 'path' ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;

@@ -86,9 +86,17 @@ describe('where a bucket is', () => {
 });
 
 describe('who asks', () => {
-  it('is said by variables, else by the files of other programs', () => {
-    expect(() => s3Settings('s3://bkt', '', files)).toThrow('nothing says who asks');
-    expect(s3Settings('s3://bkt', '', { ...keys, AWS_SESSION_TOKEN: 't' })).toMatchObject({ accessKeyId: 'id', sessionToken: 't' });
+  const loaded = async (settings: ReturnType<typeof s3Settings>): Promise<object> => ({
+    ...settings,
+    ...(await settings.loadCredentials()),
+  });
+
+  it('is said by variables, else by the files of other programs', async () => {
+    expect(() => s3Settings('s3://bkt', '', files)).toThrow('no credentials found');
+    expect(await loaded(s3Settings('s3://bkt', '', { ...keys, AWS_SESSION_TOKEN: 't' }))).toMatchObject({
+      accessKeyId: 'id',
+      sessionToken: 't',
+    });
     writeFileSync(
       files.AWS_SHARED_CREDENTIALS_FILE,
       '[default]\naws_access_key_id=a\naws_secret_access_key = b==\n\n[ other ]\naws_access_key_id=c\n',
@@ -97,9 +105,13 @@ describe('who asks', () => {
       files.AWS_CONFIG_FILE,
       '[profile other]\nregion = r-2\naws_access_key_id=d\naws_secret_access_key=e\naws_session_token=f\n',
     );
-    expect(s3Settings('s3://bkt', '', files)).toMatchObject({ accessKeyId: 'a', secretAccessKey: 'b==', region: 'us-east-1' });
+    expect(await loaded(s3Settings('s3://bkt', '', files))).toMatchObject({
+      accessKeyId: 'a',
+      secretAccessKey: 'b==',
+      region: 'us-east-1',
+    });
     const other = { accessKeyId: 'd', secretAccessKey: 'e', sessionToken: 'f', region: 'r-2' };
-    expect(s3Settings('s3://bkt', '', { ...files, AWS_PROFILE: 'other' })).toMatchObject(other);
+    expect(await loaded(s3Settings('s3://bkt', '', { ...files, AWS_PROFILE: 'other' }))).toMatchObject(other);
   });
 
   const from = (config: string, credentials = '', env = {}): ReturnType<typeof s3Settings> => {
@@ -108,42 +120,42 @@ describe('who asks', () => {
     return s3Settings('s3://bkt', 'http://a:1', { ...files, ...env });
   };
 
-  it('is read however other programs let it be written', () => {
+  it('is read however other programs let it be written', async () => {
     const read = { accessKeyId: 'a', secretAccessKey: 'b=:#;c', sessionToken: 't' };
     for (const file of [
       '[default]\n  AWS_ACCESS_KEY_ID = a\n  Aws_Secret_Access_Key: b=:#;c\n  aws_session_token=t # until noon\n',
       '\uFEFF# keys\r\n[default]\r\naws_access_key_id=a\r\n\r\naws_secret_access_key=b=:#;c\r\naws_security_token=t\r\n',
     ])
-      expect(from('', file)).toMatchObject(read);
+      expect(await loaded(from('', file))).toMatchObject(read);
     expect(
-      from('[profile "x y"]\nregion = there', '[x y]\naws_access_key_id=a\naws_secret_access_key=b', { AWS_PROFILE: 'x y' }),
+      await loaded(from('[profile "x y"]\nregion = there', '[x y]\naws_access_key_id=a\naws_secret_access_key=b', { AWS_PROFILE: 'x y' })),
     ).toMatchObject({
       accessKeyId: 'a',
       region: 'there',
     });
   });
 
-  it('is what the command of the profile prints, each time anew', () => {
+  it('is what the command of the profile prints, each time anew', async () => {
     const count = join(tmp.dir, 'count');
     writeFileSync(count, '');
     const json = '{"Version":1,"AccessKeyId":"p\'"$(wc -c <"$F")"\'","SecretAccessKey":"q","SessionToken":"r"}'.replaceAll('$F', count);
     const settings = from(`[default]\ncredential_process = printf x >>"${count}"; printf '%s' '${json}'\n`.replace('; ', ' && '));
-    expect(settings).toMatchObject({ accessKeyId: 'p1', secretAccessKey: 'q', sessionToken: 'r' });
-    expect(settings.renew()).toMatchObject({ accessKeyId: 'p2' });
+    expect(await loaded(settings)).toMatchObject({ accessKeyId: 'p1', secretAccessKey: 'q', sessionToken: 'r' });
+    expect(await loaded(settings)).toMatchObject({ accessKeyId: 'p2' });
     for (const [command, text] of [
       ['exit 3', 'failed (exit status 3)'],
-      ['echo key', 'did not print JSON'],
+      ['echo key', 'not valid JSON'],
       ['echo {}', 'did not print {"Version": 1'],
     ] as const)
-      expect(() => from(`[default]\ncredential_process = ${command}\n`)).toThrow(text);
+      await expect(loaded(from(`[default]\ncredential_process = ${command}\n`))).rejects.toThrow(text);
   });
 
-  it('is not guessed where another service would have to be asked', () => {
+  it('is not guessed where another service would have to be asked', async () => {
     const static_ = 'aws_access_key_id=a\naws_secret_access_key=b\n';
-    expect(() => from(`[default]\nrole_arn = arn:x\nsource_profile = default\n${static_}`)).toThrow('takes a role, which tsetcd cannot do');
-    expect(() => from('[default]\nsso_session = s\n')).toThrow('by sso_session, which tsetcd cannot do; `eval "$(aws configure');
-    expect(() => from('', '', { AWS_WEB_IDENTITY_TOKEN_FILE: '/t' })).toThrow('by AWS_WEB_IDENTITY_TOKEN_FILE');
+    expect(() => from(`[default]\nrole_arn = arn:x\nsource_profile = default\n${static_}`)).toThrow('credential_process');
+    expect(() => from('[default]\nsso_session = s\n')).toThrow('credential_process');
+    expect(() => from('', '', { AWS_WEB_IDENTITY_TOKEN_FILE: '/t' })).toThrow('AWS_ROLE_ARN');
     expect(() => from('', `[default]\n${static_}`, { AWS_ACCESS_KEY_ID: 'x' })).toThrow('set without AWS_SECRET_ACCESS_KEY');
-    expect(from('[default]\nsso_session = s\n', `[default]\n${static_}`)).toMatchObject({ accessKeyId: 'a' });
+    expect(await loaded(from('[default]\nsso_session = s\n', `[default]\n${static_}`))).toMatchObject({ accessKeyId: 'a' });
   });
 });

@@ -3,6 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
 import { Bucket, type BucketOptions } from '../../../../src/commands/backup/s3.ts';
+import type { Credentials } from '../../../../src/commands/backup/s3-credentials.ts';
 import { s3Settings } from '../../../../src/commands/backup/s3-settings.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
 import { nobody } from '../../../support/nobody.ts';
@@ -315,22 +316,25 @@ describe('errors that pass', () => {
     expect([service.asked.length, service.files.size]).toEqual([3, 2]);
   });
 
-  it('a session that ended is replaced by what the settings say now', async () => {
-    let token = 'old';
-    const renewed = { ...s3Settings(place, service.endpoint, env), sessionToken: token };
-    const b = new Bucket(place, { ...renewed, renew: () => ({ ...renewed, sessionToken: token }) }, new RealDisk(), { time });
-    service.instead = ({ headers }) =>
-      headers['x-amz-security-token'] === 'new' ? undefined : { status: 400, body: errorOf('ExpiredToken') };
-    expect(await failure(b.write('a', Buffer.alloc(1)))).toBe(`${place}, a: ExpiredToken`);
-    token = 'new';
-    expect(await failure(b.write('a', Buffer.alloc(1)))).toBe('none');
-  });
+  /** Each load issues the next token. */
+  const withSessions = (token: () => string): Bucket => {
+    const loadCredentials = async (): Promise<Credentials> => ({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: token() });
+    return new Bucket(place, { ...s3Settings(place, service.endpoint, env), loadCredentials }, new RealDisk(), { time });
+  };
 
-  it('a session that ended is also seen by an answer without a body', async () => {
-    const old = { ...s3Settings(place, service.endpoint, env), sessionToken: 'old' };
-    const b = new Bucket(place, { ...old, renew: () => ({ ...old, sessionToken: 'new' }) }, new RealDisk(), { time });
-    service.instead = ({ headers }) => (headers['x-amz-security-token'] === 'new' ? undefined : { status: 400 });
-    expect(await b.stat('a')).toBeUndefined();
+  it.each([
+    [400, 'ExpiredToken'],
+    [400, ''],
+    [401, 'Unauthorized'],
+    [403, 'InvalidAccessKeyId'],
+  ])('credentials that are refused with %d %s are reloaded once', async (status, code) => {
+    let loads = 0;
+    const b = withSessions(() => `t${++loads}`);
+    service.instead = ({ headers }) => (headers['x-amz-security-token'] === 't3' ? undefined : { status, body: code && errorOf(code) });
+    expect(await failure(b.write('a', Buffer.alloc(1)))).not.toBe('none');
+    expect(loads).toBe(2);
+    await b.write('a', Buffer.alloc(1));
+    expect([loads, pauses]).toEqual([3, []]);
   });
 
   it('a file in an archive is none of them, and the way out is told', async () => {
