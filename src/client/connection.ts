@@ -343,8 +343,23 @@ export class Connection implements CallLayer {
   }
 
   async #authenticate(deadline: number): Promise<void> {
-    const { username = '', password = '', tokens } = this.#options;
-    const login = { name: username, password: typeof password === 'string' ? password : await password() };
+    const { password = '' } = this.#options;
+    if (typeof password === 'string') return this.#authenticateWith(password, deadline);
+    const first = await password();
+    try {
+      await this.#authenticateWith(first, deadline);
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.reason !== 'authFailed') throw error;
+      // The password may have been rotated since its source last read it.
+      const second = await password(first);
+      if (second === first) throw error;
+      await this.#authenticateWith(second, deadline);
+    }
+  }
+
+  async #authenticateWith(password: string, deadline: number): Promise<void> {
+    const { username = '', tokens } = this.#options;
+    const login = { name: username, password };
     if (!isText(login)) throw new EtcdError(new RpcError(noText, { unsent: true }), this.#nameOf(undefined));
     const tried = new Set<Slot>();
     let failure: EtcdError | undefined;

@@ -84,8 +84,8 @@ export interface ClientOptions {
   readonly endpoints: readonly string[];
   /** The user to log in as, with `password`. */
   readonly username?: string | undefined;
-  /** The password, or a function that is called at each login. */
-  readonly password?: string | (() => string | Promise<string>) | undefined;
+  /** The password, or a function that is called at each login. If the cluster refuses its result, it is called once more, with the refused password. */
+  readonly password?: string | ((refused?: string) => string | Promise<string>) | undefined;
   /** A token from elsewhere (JWT). Used instead of username and password. */
   readonly token?: string | undefined;
   /** Stores the token of the last login, which is reused until the cluster rejects it. */

@@ -4,6 +4,7 @@ import type { ChannelTls, TlsMaterial } from '../../wire/channel-options.ts';
 import { tlsFromFiles } from '../../wire/tls-from-files.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import type { Flags } from './flags.ts';
+import type { PasswordSource } from './password-cache.ts';
 import { ioText } from '../process/io-text.ts';
 
 /** Some members may be down when a command sends its first request: skip those at once. */
@@ -150,7 +151,7 @@ type Login = Pick<ClientOptions, 'username' | 'password' | 'token' | 'tokens'>;
 /**
  * Passwords that were found or typed, so that a command with several connections asks only once.
  */
-const passwords = new WeakMap<Flags, Promise<string>>();
+const passwords = new WeakMap<Flags, PasswordSource>();
 
 /**
  * A login that gets its password only when it is needed, from a file, a command or the user: the
@@ -167,11 +168,9 @@ async function laterLogin(flags: Flags, username: string): Promise<Login | undef
     if (file !== '') return passwordOfFile(file);
     return command === '' ? (await splitUser(username, '')).password : passwordOfCommand(command);
   };
-  const password = (): Promise<string> => {
-    const known = passwords.get(flags) ?? find();
-    passwords.set(flags, known);
-    return known;
-  };
+  const { cachePassword } = await import('./password-cache.ts');
+  const password = passwords.get(flags) ?? cachePassword(find, { canReload: file !== '' || command !== '' });
+  passwords.set(flags, password);
   return { username, password, tokens: keptToken(flags) };
 }
 

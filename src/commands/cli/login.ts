@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { decodeText } from '../../base/file-text.ts';
 import type { TokenStore } from '../../client/options.ts';
 import { placeFile } from '../../host/place-file.ts';
 import { badArgs } from '../process/exit.ts';
@@ -26,7 +27,7 @@ function firstLine(text: string, from: string): string {
 /** @throws CommandError */
 export function passwordOfFile(name: string): string {
   try {
-    return firstLine(readFileSync(name).subarray(0, textBytesMax).toString('utf8'), name);
+    return firstLine(decodeText(readFileSync(name).subarray(0, textBytesMax)), name);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === undefined) throw error;
     throw badArgs(ioText(error));
