@@ -45,6 +45,9 @@ function cipherOf(fileKey: Uint8Array, nonce: Uint8Array): ChunkCipher {
   };
 }
 
+/** Whether tsetcd can decrypt with the identity of this recipient. Keys in hardware need a plugin of age. */
+export const isNativeRecipient = (recipient: string): boolean => /^age1(pq1)?[^1]+$/.test(recipient);
+
 /** Encrypts for the holders of identities that belong to these recipients, or of the passphrase. */
 export class AgeEncryption implements Encryption {
   readonly #recipients: readonly string[];
@@ -61,6 +64,12 @@ export class AgeEncryption implements Encryption {
       } catch {
         throw notPublic(recipient);
       }
+    const postQuantumCount = this.#recipients.filter((one) => /^age1(tag)?pq1/.test(one)).length;
+    if (postQuantumCount > 0 && postQuantumCount < this.#recipients.length)
+      throw new BackupError(
+        'post-quantum and classic recipients cannot be mixed: the backup would be only as strong as the classic key',
+        'use recipients of one kind',
+      );
   }
 
   async begin(): Promise<Seal> {
@@ -134,10 +143,12 @@ export const isAgeText = (text: string): boolean => isArmored(text) || text.star
 export interface AgeSecrets {
   readonly identities: readonly string[];
   readonly passphrase: string | undefined;
+  /** Tried after `passphrase`: how earlier releases may have read the same text. */
+  readonly legacyPassphrases?: readonly string[];
 }
 
 /** @throws BackupError if the secrets do not decrypt the file, or if the file was changed */
-export async function openAge(file: DiskFile, { identities, passphrase }: AgeSecrets): Promise<DiskFile> {
+export async function openAge(file: DiskFile, { identities, passphrase, legacyPassphrases = [] }: AgeSecrets): Promise<DiskFile> {
   const begin = Buffer.alloc(Math.min(headerBytesMax, file.size()));
   file.read(begin, 0);
   const mac = begin.indexOf('\n--- ');
@@ -146,7 +157,7 @@ export async function openAge(file: DiskFile, { identities, passphrase }: AgeSec
   const header = begin.subarray(0, end + 1);
   const decrypter = new Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
-  if (passphrase !== undefined) decrypter.addIdentity(new PassphraseIdentity(passphrase));
+  if (passphrase !== undefined) for (const one of [passphrase, ...legacyPassphrases]) decrypter.addIdentity(new PassphraseIdentity(one));
   let fileKey: Uint8Array;
   try {
     fileKey = await decrypter.decryptHeader(Uint8Array.from(header));

@@ -3,7 +3,7 @@ import type { Disk } from '../../base/disk.ts';
 import { Folder } from './folder.ts';
 import type { Place, PlaceProgress } from './place.ts';
 
-export { AgeEncryption, isAgeText } from './age-file.ts';
+export { AgeEncryption, isAgeText, isNativeRecipient } from './age-file.ts';
 export { BackupError, placeErrorText } from './backup-error.ts';
 export { type Entry, meantBy, namedEntry, readCatalogue, removeBackup, wasRemoved, withoutEntry } from './catalogue.ts';
 export { choose, lastBefore, laterThan, newerLeftOut, olderButFurther, soundBeside } from './choose.ts';

@@ -1,5 +1,6 @@
 /** Flags for encryption keys, and functions that read these keys. */
 import { readFileSync } from 'node:fs';
+import { decodeText } from '../../base/file-text.ts';
 import type { Invocation } from '../cli/invocation.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
@@ -8,6 +9,7 @@ import type { BackupKey } from './sealed-file.ts';
 import type { Encryption } from './encryption.ts';
 import type { KeyRing } from './key-ring.ts';
 import type { Backups } from './open-place.ts';
+import { keyCandidates, parseKey, parsePassphrase, passphraseCandidates } from './secret-file.ts';
 
 const secretFlags: readonly FlagSpec[] = [
   {
@@ -76,7 +78,7 @@ function printedBy(command: string): Buffer {
 function keyLines(inv: Invocation, flag: string, { isAgeText }: Backups): string[] {
   const file = inv.flags.string(flag);
   if (file === '') return [];
-  const text = contentOf(file).toString('utf8');
+  const text = decodeText(contentOf(file));
   if (isAgeText(text))
     throw new CommandError(ExitCode.InvalidInput, `${file} is encrypted itself: \`age --decrypt ${file}\` prints what belongs there`);
   const lines = text
@@ -92,22 +94,51 @@ function refuseEmpty(inv: Invocation, flags: readonly FlagSpec[]): void {
     if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '') throw badArgs(`--${name} is empty`);
 }
 
-function secretKey(inv: Invocation, { BackupKey }: Backups): BackupKey | undefined {
+function readKeyBytes(inv: Invocation): Buffer | undefined {
   const file = inv.flags.string('encryption-key-file');
   const command = inv.flags.string('encryption-key-command');
   if (file !== '' && command !== '') throw badArgs('--encryption-key-file and --encryption-key-command cannot be given together');
   if (file === '' && command === '') return undefined;
-  return new BackupKey(file === '' ? printedBy(command) : contentOf(file));
+  return file === '' ? printedBy(command) : contentOf(file);
 }
 
-function passphrase(inv: Invocation): string | undefined {
+/** @returns the key, followed by its legacy forms. @throws BackupError if no form is a valid key */
+function keysForReading(inv: Invocation, { BackupKey, BackupError }: Backups): BackupKey[] {
+  const bytes = readKeyBytes(inv);
+  if (bytes === undefined) return [];
+  return keyCandidates(bytes).flatMap((candidate) => {
+    try {
+      return [new BackupKey(candidate)];
+    } catch (error) {
+      if (error instanceof BackupError && !candidate.equals(bytes)) return [];
+      throw error;
+    }
+  });
+}
+
+function passphraseForWriting(inv: Invocation): string | undefined {
   const file = inv.flags.string('passphrase-file');
   if (file === '') return undefined;
-  const text = contentOf(file)
-    .toString('utf8')
-    .replace(/[\r\n]+$/, '');
+  const text = parsePassphrase(contentOf(file));
+  if (text === undefined)
+    throw new CommandError(ExitCode.InvalidInput, `${file} is not valid UTF-8: save it as UTF-8, and keep this file for older backups`);
   if (text === '') throw new CommandError(ExitCode.InvalidInput, `${file} is empty`);
   return text;
+}
+
+/** @returns the passphrase, followed by its legacy forms */
+function passphrasesForReading(inv: Invocation): string[] {
+  const file = inv.flags.string('passphrase-file');
+  if (file === '') return [];
+  const candidates = passphraseCandidates(contentOf(file));
+  if (candidates.length === 0) throw new CommandError(ExitCode.InvalidInput, `${file} is empty`);
+  return candidates;
+}
+
+/** An identity file may also list keys of plugins, which only age can use. They are an error only if there is no other key. */
+function usableIdentities(lines: readonly string[]): readonly string[] {
+  const native = lines.filter((line) => !line.startsWith('AGE-PLUGIN-'));
+  return native.length > 0 ? native : lines;
 }
 
 /** Adds advice to errors about wrong keys. */
@@ -124,15 +155,28 @@ export function encryptionOf(inv: Invocation, backups: Backups): Promise<Encrypt
   return withKeys(backups, async () => {
     refuseEmpty(inv, encryptFlags);
     const recipients = [...inv.flags.strings('recipient').map((one) => one.trim()), ...keyLines(inv, 'recipients-file', backups)];
-    const key = secretKey(inv, backups);
-    const phrase = passphrase(inv);
+    const keyBytes = readKeyBytes(inv);
+    const key = keyBytes === undefined ? undefined : new backups.BackupKey(parseKey(keyBytes));
+    const phrase = passphraseForWriting(inv);
     // An empty variable in a script must not lead to an unencrypted backup.
     if (inv.flags.given('recipient') && (inv.flags.strings('recipient').length === 0 || recipients.includes('')))
       throw badArgs('--recipient is empty');
     if ([key !== undefined, phrase !== undefined, recipients.length > 0].filter(Boolean).length > 1)
       throw badArgs('backups are encrypted with a secret key, with a passphrase, or for recipients: give flags of one kind');
-    if (recipients.length > 0) return new backups.AgeEncryption({ recipients });
-    return phrase === undefined ? key : new backups.AgeEncryption({ passphrase: phrase });
+    if (recipients.length === 0) return phrase === undefined ? key : new backups.AgeEncryption({ passphrase: phrase });
+    const encryption = new backups.AgeEncryption({ recipients });
+    // `age --decrypt` gives a usable file only for a full backup.
+    const needsTsetcd = inv.flags.bool('continuous') || inv.flags.duration('whole-every') > 0;
+    if (needsTsetcd && !recipients.some(backups.isNativeRecipient))
+      throw new backups.BackupError(
+        'continuous and differential backups could not be restored: tsetcd cannot decrypt with keys in hardware',
+        'add a recipient from age-keygen, or make only full backups',
+      );
+    // Some invalid keys, and too many of them, fail only here.
+    await encryption.begin().catch((error: Error) => {
+      throw new backups.BackupError(`cannot encrypt for these recipients: ${error.message}`, undefined, { cause: error });
+    });
+    return encryption;
   });
 }
 
@@ -140,10 +184,14 @@ export function encryptionOf(inv: Invocation, backups: Backups): Promise<Encrypt
 export function keyRingOf(inv: Invocation, backups: Backups): Promise<KeyRing> {
   return withKeys(backups, async () => {
     refuseEmpty(inv, decryptFlags);
+    const [key, ...legacyKeys] = keysForReading(inv, backups);
+    const [passphrase, ...legacyPassphrases] = passphrasesForReading(inv);
     return backups.KeyRing.of({
-      key: secretKey(inv, backups),
-      identities: keyLines(inv, 'identity-file', backups),
-      passphrase: passphrase(inv),
+      key,
+      legacyKeys,
+      identities: usableIdentities(keyLines(inv, 'identity-file', backups)),
+      passphrase,
+      legacyPassphrases,
       allowUnencrypted: inv.flags.bool('allow-unencrypted'),
     });
   });

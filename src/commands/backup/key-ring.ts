@@ -7,6 +7,8 @@ import { type BackupKey, SealedFile, sealedWith } from './sealed-file.ts';
 
 export interface KeyRingOptions extends AgeSecrets {
   readonly key: BackupKey | undefined;
+  /** How earlier releases may have read the same key file. */
+  readonly legacyKeys?: readonly BackupKey[];
   /** Accept unencrypted backups even if keys are given. */
   readonly allowUnencrypted: boolean;
 }
@@ -61,7 +63,8 @@ export class KeyRing {
     }
     if (keyId !== ageKeyId) {
       if (key === undefined) throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command');
-      if (key.id !== keyId) throw new BackupError(`${name} was encrypted with the key ${keyId}, and this one is ${key.id}`);
+      if (this.#keyWithId(keyId) === undefined)
+        throw new BackupError(`${name} was encrypted with the key ${keyId}, and this one is ${key.id}`);
       return;
     }
     // An entry that was made again does not list the recipients.
@@ -83,8 +86,14 @@ export class KeyRing {
     this.check(entry);
     if (entry.keyId === undefined) return file;
     if (entry.keyId === ageKeyId) return openAge(file, this.#options);
-    if (this.#options.key === undefined) throw new BackupError(`${entry.name} is encrypted`);
-    return new SealedFile(file, this.#options.key);
+    const key = this.#keyWithId(entry.keyId);
+    if (key === undefined) throw new BackupError(`${entry.name} is encrypted`);
+    return new SealedFile(file, key);
+  }
+
+  #keyWithId(id: string): BackupKey | undefined {
+    const { key, legacyKeys = [] } = this.#options;
+    return [key, ...legacyKeys].find((one) => one?.id === id);
   }
 }
 
