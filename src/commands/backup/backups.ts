@@ -6,11 +6,9 @@ import type { Place, PlaceProgress } from './place.ts';
 export { AgeEncryption, isAgeText, isNativeRecipient } from './age-file.ts';
 export { BackupError, placeErrorText } from './backup-error.ts';
 export { type Entry, meantBy, namedEntry, readCatalogue, removeBackup, wasRemoved, withoutEntry } from './catalogue.ts';
-export { choose, lastBefore, laterThan, newerLeftOut, olderButFurther, soundBeside } from './choose.ts';
 export { checkLines, loneChanges } from './continuous/check-lines.ts';
 export { lineNeeds } from './continuous/keep-lines.ts';
 export { incompleteLines } from './continuous/line.ts';
-export { Reach } from './continuous/reach.ts';
 export { spansIn, spanText } from './continuous/spans.ts';
 export {
   checkBackup,

@@ -10,7 +10,7 @@ import { type KeyRing, keyIdIn } from './key-ring.ts';
 import { type BackupFile, withWhole } from './difference/backup-file.ts';
 import { digest } from './make.ts';
 import type { Place } from './place.ts';
-import { containsFields, markOf } from './proof.ts';
+import { contains, containsFields, markOf } from './proof.ts';
 import { Tracer } from './trace.ts';
 import { shownAs } from './with-file.ts';
 
@@ -47,7 +47,8 @@ export async function relist(place: Place, name: string, { keys, clusterId, chec
     const corrupt = tracer.mayBeCorrupt;
     const from = tracer.goesOnFrom(revision);
     const history = from === undefined ? randomBytes(8).toString('hex') : from.history;
-    const ids = [tracer.clusterId(), lineState?.clusterId, clusterId];
+    const container = entries.find((e) => contains(e, sum));
+    const ids = [from?.clusterId, container?.clusterId, lineState?.clusterId, clusterId];
     const text = entryText({
       name,
       time: timeIn(stem),

@@ -7,7 +7,7 @@ import type { Encryption } from './encryption.ts';
 import type { Made } from './make.ts';
 import type { Place } from './place.ts';
 import { Contained, containsFields } from './proof.ts';
-import { continuedTrace, historyId, mayBeOne, type Traced, Tracer } from './trace.ts';
+import { historyId, inOrder, type Traced, Tracer } from './trace.ts';
 
 /** Nothing proves that the store has everything in the whole backup that was to be continued. */
 export class NotContinued extends BackupError {
@@ -24,6 +24,8 @@ export interface HistoryOptions {
    * members.
    */
   readonly corrupt?: boolean;
+  /** The cluster did not accept this backup's mark. */
+  readonly unmarked?: boolean;
   /**
    * Lines of which the cluster has lost the last changes. It does not continue their histories, even
    * if the snapshot contains all their backups.
@@ -42,7 +44,7 @@ type Found = Pick<Entry, 'revision' | 'history' | 'contains' | 'containsNeeded' 
 
 /** Reads a whole snapshot. @throws errors of `check`; NotContinued */
 export async function findHistory(snapshot: DiskFile, options: HistoryOptions): Promise<Found> {
-  const { place, clusterId, corrupt = false, lostLines, since, check, tell } = options;
+  const { place, clusterId, corrupt = false, unmarked = false, lostLines, since, check, tell } = options;
   const catalogue = await readCatalogue(place);
   const entries = catalogue.entries.filter((e) => e.clusterId === clusterId && (corrupt || e.corrupt !== true));
   const earlier = entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }]));
@@ -50,21 +52,14 @@ export async function findHistory(snapshot: DiskFile, options: HistoryOptions): 
   const tracer = new Tracer(known);
   // A compaction may have removed the row of the newest revision.
   const revision = Math.max((await check(snapshot, tracer)).revision, tracer.revision, since?.revision ?? 0);
-  const ownTrace = tracer.trace(options.key !== undefined);
-  const trace = since?.trace === undefined ? ownTrace : continuedTrace(since.trace, ownTrace);
+  const trace = tracer.trace(options.key !== undefined || since !== undefined);
   if (tracer.hasMark && catalogue.entries.length + catalogue.problems.length === 0)
     tell(
       `${place.name} had no backup, though this cluster was backed up before: if that was to this place, its disk is not mounted, or the name is wrong`,
     );
-  const proof = corrupt
-    ? {
-        ...containsFields(
-          tracer.contained().filter((e) => e.corrupt === true),
-          entries,
-        ),
-        marksServed: [],
-      }
-    : { ...containsFields(tracer.contained(), entries, since?.name), marksServed: tracer.marksFound };
+  const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
+  // Without a mark of its own, this backup leaves the earlier marks as the next one's proof.
+  const proof = { ...containsFields(proven, entries, since?.name), marksServed: corrupt || unmarked ? [] : tracer.marksFound };
   const nearest = tracer.goesOnFrom(revision);
   const isLost = entries.some(
     (e) => e.line !== undefined && lostLines?.has(e.line) === true && nearest !== undefined && historyId(e) === historyId(nearest),
@@ -81,9 +76,9 @@ export async function findHistory(snapshot: DiskFile, options: HistoryOptions): 
   const [last] = known;
   // The data of a corrupt member says nothing about the history of the cluster.
   if (last !== undefined && !corrupt) {
-    const unclear = !isLost && mayBeOne({ revision, trace }, last);
+    const unclear = !isLost && inOrder(last, { revision, trace });
     const why = unclear
-      ? `nothing shows that this cluster goes on from ${last.name}, revision ${last.revision}: it took no mark then, and no key is left of that time`
+      ? `nothing shows that this cluster goes on from ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
       : `this cluster does not go on from ${last.name}, revision ${last.revision}: it was made anew or restored since`;
     tell(`${why}; what was backed up before is kept apart, and its newest backup always stays`);
   }

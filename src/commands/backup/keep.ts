@@ -9,7 +9,7 @@
  */
 import { BackupError } from './backup-error.ts';
 import { Contained, type Provable } from './proof.ts';
-import { historyId, type Point, replaces, type Trace } from './trace.ts';
+import { historyId, inOrder, type Point, type Trace } from './trace.ts';
 
 export interface KeepRule {
   readonly unit: keyof typeof periods;
@@ -149,7 +149,7 @@ export const unproven = <T extends Historic>(backups: readonly T[], rules: reado
 function isEarlyAndReplaced<T extends Historic>(one: T, history: readonly T[], staying: readonly T[]): boolean {
   if (one.mark !== undefined) return false;
   const later = staying.filter((s) => s.mark === undefined && historyId(s) === historyId(one));
-  if (isPoint(one)) return later.some((s) => isPoint(s) && replaces(s, one));
+  if (isPoint(one)) return later.some((s) => isPoint(s) && inOrder(one, s));
   const at = history.indexOf(one);
   return (
     later.some((s) => (s.revision ?? 0) >= (one.revision ?? 0)) && !partsFrom(one, history[at - 1]) && !partsFrom(history[at + 1], one)

@@ -92,20 +92,8 @@ export class Contained {
   }
 }
 
-/**
- * Returns the last backup that contains this one; if there is none, this one itself.
- * @param all  sorted by content, those with most of the history first
- */
-export function lastWith<T extends Provable>(backup: T, all: readonly T[]): T {
-  const ids = new Set<string>();
-  for (let last = backup; ;) {
-    const id = idOf(last);
-    ids.add(id);
-    const next = all.find((one) => !ids.has(idOf(one)) && idsIn(one).includes(id));
-    if (next === undefined) return last;
-    last = next;
-  }
-}
+/** Whether a backup's own entry lists another one as contained. */
+export const contains = (backup: Provable, other: Provable): boolean => idsIn(backup).includes(idOf(other));
 
 /**
  * Returns the `contains` fields of a new entry.

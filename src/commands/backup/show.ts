@@ -11,7 +11,7 @@ import { toBytes } from '../text/quote.ts';
 import { byName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
 import { from, whichFlags, withPlace } from './open-place.ts';
-import { check, opened } from './restore.ts';
+import { withSelected } from './restore.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };
 
@@ -50,10 +50,7 @@ export const show: CommandSpec = {
       if (inv.args.length > 1) throw badArgs('backup show takes at most one prefix');
       const { format, options } = await inv.printer();
       const prefix = toBytes(inv.args[0] ?? '');
-      const { entry, file, past } = await opened(inv, all, async () => undefined);
-      try {
-        await check(all, file, entry, past.revision);
-        const content = past.storeIn(file);
+      await withSelected(inv, all, async ({ content, revision }) => {
         const { namespace } = inv;
         const pairs = pairsIn(content, Buffer.concat([namespace, prefix]))
           .map((kv) => ({ ...kv, key: kv.key.subarray(namespace.length) }))
@@ -61,16 +58,13 @@ export const show: CommandSpec = {
         const times = new Map(pairs.some((kv) => kv.lease !== 0n) ? leasesIn(content) : []);
         all.quiet();
         if ((format !== 'json' && format !== 'jsonl') || options.decode !== undefined)
-          inv.print('get', { header: { ...noHeader, revision: past.revision }, kvs: pairs, more: false, count: pairs.length });
+          inv.print('get', { header: { ...noHeader, revision }, kvs: pairs, more: false, count: pairs.length });
         else {
-          stdout(`${JSON.stringify(headObject(prefix, past.revision))}\n`);
+          stdout(`${JSON.stringify(headObject(prefix, revision))}\n`);
           for (const kv of pairs) stdout(`${JSON.stringify(pairObject(kv, times.get(kv.lease) ?? 0))}\n`);
           stdout(`${JSON.stringify(endObject)}\n`);
         }
-      } finally {
-        file.close();
-        past.close();
-      }
+      });
       return 0;
     }),
 };

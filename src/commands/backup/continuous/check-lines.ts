@@ -2,8 +2,9 @@
 import { type BackupError, placeErrorText } from '../backup-error.ts';
 import type { Entry } from '../catalogue.ts';
 import type { Place, Stored } from '../place.ts';
-import { linesIn, readStates } from './line.ts';
-import { isPruned, Reach, revisionOf } from './reach.ts';
+import { RestoreGraph } from '../restore-planner.ts';
+import { lastPiece, linesIn, readStates } from './line.ts';
+import { isPruned, revisionOf } from './reach.ts';
 import { readWhole } from './past.ts';
 import { parsePiece } from './piece.ts';
 import { missingEnd } from './shortfall.ts';
@@ -22,7 +23,7 @@ export function loneChanges(files: readonly Stored[], entries: readonly Entry[])
   return [...linesIn(files)].flatMap(([line, pieces]) => {
     const [first] = pieces;
     if (first === undefined || known.has(line)) return [];
-    const last = Math.max(...pieces.map((piece) => piece.to));
+    const last = lastPiece(pieces)?.to;
     const remedy = `if one lost its .json, add "line": "${line}" to the new one`;
     return [`changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`];
   });
@@ -33,23 +34,18 @@ export function loneChanges(files: readonly Stored[], entries: readonly Entry[])
  * as removed by `--keep`.
  */
 export async function* checkLines(place: Place, files: readonly Stored[], entries: readonly Entry[]): AsyncGenerator<LineCheck, void> {
-  const reach = new Reach(files);
+  const graph = new RestoreGraph(entries, files);
   const states = await readStates(place, files);
-  for (const line of new Set(entries.flatMap((e) => e.line ?? []))) {
-    const missing = await missingEnd(place, line, states.get(line));
+  for (const chain of graph.chains) {
+    const { bases, segments: pieces } = chain;
+    const missing = await missingEnd(place, files, chain.id, states.get(chain.id));
     // A copy of a place to which a run writes always lacks some, and can be restored nevertheless.
     if (missing !== undefined) yield { isSound: true, text: missing };
-  }
-  for (const [line, pieces] of linesIn(files)) {
-    const bases = entries.filter((e) => e.line === line).sort((a, b) => a.revision - b.revision);
-    const [first] = bases;
-    if (first === undefined) continue;
-    const last = Math.max(...pieces.map((piece) => piece.to));
+    const windows = graph.windows(chain);
+    const [[first], last] = [windows, lastPiece(pieces)?.to];
+    if (first === undefined || last === undefined) continue;
     const faults: string[] = [];
-    let reached = 0;
-    for (const base of bases) {
-      if (revisionOf(base) <= reached) continue;
-      reached = reach.of(base);
+    for (const { base, revision: reached } of windows) {
       const next = pieces.find(({ from }) => from > reached + 1);
       if (next === undefined || isPruned(base, reached, bases)) continue;
       const to = Math.min(next.from - 1, ...bases.map(revisionOf).filter((revision) => revision > reached));
@@ -61,8 +57,8 @@ export async function* checkLines(place: Place, files: readonly Stored[], entrie
       } catch (error) {
         if ((await place.stat(name)) !== undefined) faults.push(placeErrorText(error as BackupError));
       }
-    const from = isPruned(first, reach.of(first), bases) ? (pieces[0]?.from ?? 0) : 0;
-    const text = `changes from revision ${Math.max(from, revisionOf(first) + 1)} to ${last}`;
+    const from = isPruned(first.base, first.revision, bases) ? (pieces[0]?.from ?? 0) : 0;
+    const text = `changes from revision ${Math.max(from, revisionOf(first.base) + 1)} to ${last}`;
     yield { isSound: faults.length === 0, text: `${text}: ${faults.length === 0 ? 'sound' : faults.join('; ')}` };
   }
 }

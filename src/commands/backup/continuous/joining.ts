@@ -11,13 +11,13 @@ import type { Entry } from '../catalogue.ts';
 import type { Encryption, Seal } from '../encryption.ts';
 import type { Place } from '../place.ts';
 import { leaseOf, markSeconds } from '../proof.ts';
+import { RestoreGraph } from '../restore-planner.ts';
 import { historyId } from '../trace.ts';
 import { readCatalogue } from '../catalogue.ts';
 import { linesIn, readStates } from './line.ts';
 import type { LineState } from './line-state.ts';
 import { readWhole } from './past.ts';
 import { parsePiece, type PieceName } from './piece.ts';
-import { Reach } from './reach.ts';
 import { Scratch } from './scratch.ts';
 
 /**
@@ -129,7 +129,7 @@ interface Found {
 export async function lineToJoin({ place, client, timeoutMs, clusterId, revision, ended, compacted }: JoinOptions): Promise<Found> {
   const files = await place.list();
   const lines = linesIn(files);
-  const states = [...(await readStates(place, files, lines))]
+  const states = [...(await readStates(place, files))]
     .filter(([, s]) => s.clusterId === clusterId)
     .sort(([, a], [, b]) => b.timeMs - a.timeMs);
   const [newest] = states;
@@ -138,7 +138,7 @@ export async function lineToJoin({ place, client, timeoutMs, clusterId, revision
     readCatalogue(place, files),
     idleOf(client, timeoutMs, Math.max(...states.map(([, state]) => state.idle))),
   ]);
-  const reach = new Reach(files);
+  const graph = new RestoreGraph(entries, files);
   const goesFurther = (state: LineState): boolean => state.revision > revision || hasFewerIdle(idle, state.idle);
   /** Histories of newer lines whose changes the cluster has lost. */
   const lostHistories = new Set<string>();
@@ -158,7 +158,7 @@ export async function lineToJoin({ place, client, timeoutMs, clusterId, revision
       state,
       bases: [...new Set([...(state.bases ?? []), ...ofLine.map(({ name }) => name)])].sort(),
       last: lines.get(line)?.at(-1),
-      base: base !== undefined && base.corrupt !== true && reach.of(base) >= state.revision ? base : undefined,
+      base: base !== undefined && base.corrupt !== true && graph.pathFrom(base).revision >= state.revision ? base : undefined,
     };
     return { joined };
   }

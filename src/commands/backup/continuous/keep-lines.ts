@@ -12,7 +12,7 @@
 import type { Entry } from '../catalogue.ts';
 import type { KeepRule } from '../keep.ts';
 import type { Stored } from '../place.ts';
-import { linesIn } from './line.ts';
+import { RestoreGraph } from '../restore-planner.ts';
 import type { PieceName } from './piece.ts';
 
 const hourMs = 3_600_000;
@@ -46,24 +46,19 @@ export function lineNeeds(
   const bases = new Set<string>();
   const gone: PieceName[] = [];
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
-  const pieceLines = linesIn(files);
   // Keep pieces without a base, since nobody can tell whether they are needed. Their first base may
   // still be in progress.
-  const lines = [...new Set(entries.map((e) => e.line))].flatMap((line) => {
-    if (line === undefined) return [];
-    const ofLine = entries.filter((e) => e.line === line).sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs);
-    const pieces = pieceLines.get(line) ?? [];
-    return [{ line, pieces, ofLine, clusterId: ofLine[0]?.clusterId, times: [...ofLine, ...pieces].map(({ timeMs }) => timeMs) }];
-  });
-  for (const { line, pieces, ofLine, clusterId } of lines) {
+  const { chains } = new RestoreGraph(entries, files);
+  for (const { id: line, segments: pieces, bases: ofLine } of chains) {
+    const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === ofLine[0]?.clusterId);
     const newestMs = newestOf(
-      lines.flatMap((one) => (one.clusterId === clusterId ? one.times : [])),
+      ofCluster.flatMap((one) => [...one.bases, ...one.segments].map(({ timeMs }) => timeMs)),
       Math.max(reachMs, aheadMsMin),
     );
     const start = startOf(ofLine, pieces, { fromMs: newestMs - reachMs, newestMs });
     if (start === undefined) continue;
     for (const base of ofLine.slice(ofLine.indexOf(start))) bases.add(base.name);
-    if (!incomplete.has(line)) gone.push(...pieces.filter((piece) => piece.to <= start.revision));
+    if (!incomplete.has(line)) for (const piece of pieces) if (piece.to <= start.revision) gone.push(piece);
   }
   return { bases, gone };
 }

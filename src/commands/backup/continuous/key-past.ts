@@ -15,11 +15,13 @@ import { LastWhole, openBackup } from '../difference/backup-file.ts';
 import type { KeyRing } from '../key-ring.ts';
 import { type Opened, withPlace } from '../open-place.ts';
 import { check } from '../restore.ts';
+import { findLostHistory } from '../restore-advice.ts';
+import { planRestore, RestoreGraph } from '../restore-planner.ts';
 import { historyId } from '../trace.ts';
 import { linesIn, readStates } from './line.ts';
-import { behindGap, isPruned, Reach, revisionOf } from './reach.ts';
-import { readChanges, snapshotIn } from './past-of.ts';
-import { ChangesBroken } from './moment.ts';
+import { behindGap, isPruned, revisionOf } from './reach.ts';
+import { snapshotIn } from './snapshot-of.ts';
+import { ChangesBroken, readChanges } from './moment.ts';
 import type { Moment } from './past.ts';
 import type { ChangedRow } from './records.ts';
 import { Scratch } from './scratch.ts';
@@ -41,16 +43,16 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
     const { backups, place, quiet } = all;
     const files = await place.list();
     const catalogue = await backups.readCatalogue(place, files);
-    const wanted = { atMs: undefined, nowMs: Date.now(), clusterId: inv.flags.string('cluster-id') };
+    const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clocksDifferMs);
     const name = inv.flags.string('backup');
     const newest =
       name === ''
-        ? new Reach(files, wanted.nowMs + backups.clocksDifferMs).latest(catalogue, backups.choose(catalogue, place.name, wanted))
+        ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, place.name)[0].base
         : await backups.namedEntry(place, name);
     const keys = await keyRingOf(inv, backups);
     const reader = new KeyReader(all, keys, key);
     const isOwn = (e: Entry): boolean => historyId(e) === historyId(newest);
-    // The first base of a line may have a history of its own: see `Reach.latest`.
+    // The first base of a line may have a history of its own: see `restore-planner.ts`.
     const lines = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
     const same = catalogue.entries.filter((e) => isOwn(e) || lines.has(e.line ?? ''));
     const sound = same.filter((e) => e.corrupt !== true);
@@ -74,16 +76,18 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
     for (const line of new Set(used.flatMap((e) => e.line ?? []))) {
       const state = states.get(line);
       const isUnread = state === undefined || state.revision > reader.reached;
-      const missing = isUnread ? await missingEnd(place, line, state) : undefined;
+      const missing = isUnread ? await missingEnd(place, files, line, state) : undefined;
       if (missing !== undefined) reader.faults.push(missing);
     }
     quiet();
     for (const fault of reader.faults) stderr(`${fault}\n`);
-    const before = backups.lastBefore(catalogue, newest);
+    const before = findLostHistory(
+      newest,
+      catalogue.entries.filter((e) => e.clusterId === newest.clusterId).map((e) => graph.pathFrom(e)),
+    );
     if (before !== undefined) {
       const { name: last, time } = before.entry;
-      const what = before.isUnclear ? 'nothing shows that this cluster goes on from' : 'this cluster was made anew or restored after';
-      stderr(`${what} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
+      stderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
     }
     if (hasGap(reader.changes)) stderr('some changes between these are missing: no backup of this history has them\n');
     const last = reader.changes.at(-1);
@@ -151,7 +155,9 @@ class KeyReader implements KeyPast {
     const { place, tool } = this.#all;
     const scratch = new Scratch(tool.disk);
     try {
-      const read = (moment: Moment): ReturnType<typeof readChanges> => readChanges(from, { place, keys: this.#keys, scratch, moment });
+      const listed = await place.list();
+      const read = (moment: Moment): ReturnType<typeof readChanges> =>
+        readChanges(from, { place, files: listed, keys: this.#keys, scratch, moment });
       let fault: string | undefined;
       const { changes, files } = await read({}).catch((error: unknown) => {
         if (!(error instanceof ChangesBroken)) throw error;

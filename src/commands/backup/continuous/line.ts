@@ -2,12 +2,17 @@
 import { placeErrorText } from '../backup-error.ts';
 import { type Entry, partOf } from '../catalogue.ts';
 import type { Place, Stored } from '../place.ts';
-import { lineFileShape, type LineState, parseState } from './line-state.ts';
+import { lineFile, lineFileShape, type LineState, parseState } from './line-state.ts';
 import { parsePiece, parsePieceName, type PieceName } from './piece.ts';
 import { readWhole } from './past.ts';
 
+/** A listing may have a million names, so each is parsed once. */
+const parsedListings = new WeakMap<readonly Stored[], ReadonlyMap<string, readonly PieceName[]>>();
+
 /** All pieces in a place, grouped by line and sorted by revision. */
-export function linesIn(files: readonly Stored[]): Map<string, PieceName[]> {
+export function linesIn(files: readonly Stored[]): ReadonlyMap<string, readonly PieceName[]> {
+  const known = parsedListings.get(files);
+  if (known !== undefined) return known;
   const lines = new Map<string, PieceName[]>();
   for (const { name } of files) {
     const piece = parsePieceName(name);
@@ -17,6 +22,7 @@ export function linesIn(files: readonly Stored[]): Map<string, PieceName[]> {
     else line.push(piece);
   }
   for (const line of lines.values()) line.sort((a, b) => a.from - b.from || a.to - b.to);
+  parsedListings.set(files, lines);
   return lines;
 }
 
@@ -61,30 +67,26 @@ export function piecesBehind(
 const isFurther = (a: PieceName, b: PieceName | undefined): boolean =>
   b === undefined || a.to > b.to || (a.to === b.to && a.timeMs > b.timeMs);
 
-/**
- * The state of each line by id, from the line's file or its last piece, whichever has the higher
- * revision. Files that cannot be read are ignored.
- */
-export async function readStates(place: Place, files: readonly Stored[], lines = linesIn(files)): Promise<Map<string, LineState>> {
+/** The state of each line by id; see `readState`. */
+export async function readStates(place: Place, files: readonly Stored[]): Promise<Map<string, LineState>> {
   const states = new Map<string, LineState>();
-  for (const { name } of files) {
-    const line = lineFileShape.exec(name)?.[1];
-    if (line === undefined) continue;
-    const state = await orLeftOut(async () => {
-      const text = await place.read(name);
-      return text === undefined ? undefined : parseState(text, name);
-    });
+  for (const line of new Set([...files.flatMap(({ name }) => lineFileShape.exec(name)?.[1] ?? []), ...linesIn(files).keys()])) {
+    const state = await readState(place, files, line);
     if (state !== undefined) states.set(line, state);
   }
-  for (const [line, pieces] of lines) {
-    const last = furthest(pieces);
-    const state = states.get(line);
-    if (state !== undefined && state.revision >= last.to) continue;
-    const note = await orLeftOut(async () => parsePiece(await readWhole(place, last.name), last.name).note);
-    if (note !== undefined)
-      states.set(line, state?.bases === undefined ? note : { ...note, bases: state.bases, ...(state.sums && { sums: state.sums }) });
-  }
   return states;
+}
+
+/** The state from the line's file or its last piece, whichever has the higher revision. Files that cannot be read are ignored. */
+export async function readState(place: Place, files: readonly Stored[], line: string): Promise<LineState | undefined> {
+  const state = await orLeftOut(async () => {
+    const text = await place.read(lineFile(line));
+    return text === undefined ? undefined : parseState(text, lineFile(line));
+  });
+  const last = lastPiece(linesIn(files).get(line) ?? []);
+  if (last === undefined || (state !== undefined && state.revision >= last.to)) return state;
+  const note = await orLeftOut(async () => parsePiece(await readWhole(place, last.name), last.name).note);
+  return note && state?.bases ? { ...note, bases: state.bases, ...(state.sums && { sums: state.sums }) } : (note ?? state);
 }
 
 /** Returns undefined if a file cannot be read or parsed, so that all other lines stay usable. */
@@ -110,6 +112,6 @@ export async function incompleteLines(place: Place, files: readonly Stored[], en
   return new Set(states.filter(([, { bases = [] }]) => bases.some((name) => alone.has(name))).map(([line]) => line));
 }
 
-function furthest(pieces: readonly PieceName[]): PieceName {
-  return pieces.reduce((a, b) => (b.to > a.to ? b : a));
-}
+/** The piece with the highest revision. */
+export const lastPiece = (pieces: readonly PieceName[]): PieceName | undefined =>
+  pieces.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), pieces[0]);

@@ -1,79 +1,14 @@
-/** Finds the base and the changes from which a given moment can be restored. */
+/** Reads the changes from a base to a given moment, around corrupt segments where another run has the same changes. */
 import { BackupError } from '../backup-error.ts';
-import { type Catalogue, type Entry, readCatalogue } from '../catalogue.ts';
-import { clusterFlags } from '../choose.ts';
+import { type Entry, readCatalogue } from '../catalogue.ts';
 import type { KeyRing } from '../key-ring.ts';
 import type { Place, Stored } from '../place.ts';
-import { historyId } from '../trace.ts';
+import { hasHistory } from '../restore-planner.ts';
 import { linesIn } from './line.ts';
-import { Changes, type LateChanges, type Moment, PieceDamaged } from './past.ts';
+import { Changes, type LateChanges, type Moment, PieceDamaged, PieceGone } from './past.ts';
 import type { PieceName } from './piece.ts';
-import { isPruned, nextAfter, Reach, revisionOf, wayFrom } from './reach.ts';
+import { isPruned, nextAfter, revisionOf, wayFrom } from './reach.ts';
 import type { Scratch } from './scratch.ts';
-
-/** Whether a backup still contains the state at an earlier revision. */
-const hasHistory = (e: Entry, revision: number): boolean => e.revision > revision && e.trace !== undefined && e.trace.compacted <= revision;
-
-/** Whether a backup cannot be restored without this file. */
-export const needs = ({ name, since }: Entry, file: string): boolean => name === file || since === file;
-
-const furthest = (pieces: readonly PieceName[], revision: number): number => pieces.at(-1)?.to ?? revision;
-
-export interface BaseOf {
-  readonly base: Entry;
-  /**
-   * A backup of another history with the same cluster id that leads to the revision as well. There,
-   * the revision may be another state.
-   */
-  readonly other: Entry | undefined;
-  /** A later backup of the same history that still has the revision, and so needs no changes. */
-  readonly later: Entry | undefined;
-}
-
-/**
- * Chooses the base for restoring a revision: the last one before the revision whose changes lead to
- * it. If there is none, the first later one that still has the history of that revision. Backups of
- * corrupt members are used only if there is no other.
- * @throws BackupError if there is no such backup
- */
-export function baseOf({ entries }: Catalogue, files: readonly Stored[], revision: number, clusterId: string): BaseOf {
-  const reach = new Reach(files);
-  const ofCluster = entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
-  const leadsThere = (e: Entry): boolean => reach.leadsTo(revision, e);
-  const bestOf = (of: readonly Entry[]): Entry | undefined => of.find(leadsThere) ?? of.findLast((e) => hasHistory(e, revision));
-  // Try the newest history first. A restored cluster uses the same revisions again.
-  const histories = [...new Set(ofCluster.map(historyId))].map((id) => ofCluster.filter((e) => historyId(e) === id));
-  const bases = histories.flatMap((of) => bestOf(of.filter((e) => e.corrupt !== true)) ?? bestOf(of) ?? []);
-  const [base] = bases;
-  if (base === undefined)
-    throw new BackupError(`no backup leads to revision ${revision}`, '`backup list` shows which revisions can be restored');
-  if (bases.some((e) => e.clusterId !== base.clusterId))
-    throw new BackupError(`backups of several clusters lead to revision ${revision}`, `choose one: ${clusterFlags(bases)}`);
-  // The user may mean a cluster whose backups do not lead there.
-  if (ofCluster.some((e) => e.clusterId !== base.clusterId))
-    throw new BackupError(
-      `the place has backups of several clusters, and only those of one lead to revision ${revision}`,
-      `if you mean that one, give ${clusterFlags(bases)}`,
-    );
-  const later = ofCluster.findLast(
-    (e) => e !== base && historyId(e) === historyId(base) && e.corrupt !== true && (e.revision === revision || hasHistory(e, revision)),
-  );
-  return { base, other: bases.find((e) => e !== base && leadsThere(e)), later };
-}
-
-/**
- * Finds another base from which the same state can be restored, for use if this one is damaged.
- * @param damaged  the file that is damaged: this backup, or the whole one that it needs
- */
-export async function otherWay(place: Place, { name, line, corrupt }: Entry, revision: number, damaged = name): Promise<Entry | undefined> {
-  if (line === undefined) return undefined;
-  const files = await place.list();
-  const reach = new Reach(files);
-  const others = (await readCatalogue(place, files)).entries.filter(
-    (e) => e.line === line && e.name !== name && !needs(e, damaged) && e.revision < revision,
-  );
-  return others.find((e) => reach.leadsTo(revision, e) && (corrupt === true || e.corrupt !== true));
-}
 
 /**
  * Selects the pieces needed for a moment. Later ones may be numerous or damaged, so they are not
@@ -158,6 +93,22 @@ export interface ChangesOptions {
   readonly moment: Moment;
 }
 
+/** A running backup may merge pieces and remove the small ones while they are read. Then they are listed again. */
+const listingsMax = 5;
+
+/** Like `changesFrom`. Also returns the files that were there at last. */
+export async function readChanges(
+  entry: Entry,
+  options: ChangesOptions,
+): Promise<{ readonly changes: Changes; readonly files: readonly Stored[] }> {
+  for (let { files } = options, attempt = 1; ; attempt++, files = await options.place.list())
+    try {
+      return { changes: await changesFrom(entry, { ...options, files }), files };
+    } catch (error) {
+      if (!(error instanceof PieceGone || error instanceof ChangesMissing) || attempt === listingsMax) throw error;
+    }
+}
+
 /**
  * Returns the changes to apply to a backup, or how much of the backup to leave out. @throws
  * BackupError if the wanted moment cannot be restored from it
@@ -181,7 +132,7 @@ export async function changesFrom(entry: Entry, { files, moment, ...rest }: Chan
     );
   for (let attempt = 1; ;) {
     const way = wayNow();
-    const reached = furthest(way, base);
+    const reached = way.at(-1)?.to ?? base;
     const needed = neededFor(way, entry, moment);
     const further = way.slice(needed.length, needed.length + furtherMax);
     const changes = await Changes.read({ ...rest, moment, base, sinceMs: entry.timeMs, pieces: needed, further, inexact }).catch(

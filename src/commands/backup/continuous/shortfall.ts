@@ -1,7 +1,7 @@
 /** Finds reasons why the restored state may not be exactly the one that the user wants. */
 import { type Entry, readCatalogue } from '../catalogue.ts';
 import type { Place, Stored } from '../place.ts';
-import { linesIn } from './line.ts';
+import { lastPiece, linesIn } from './line.ts';
 import { lineFile, type LineState } from './line-state.ts';
 import type { Changes } from './past.ts';
 import type { PieceName } from './piece.ts';
@@ -36,16 +36,21 @@ export function clockDoubts(entry: Entry, files: readonly Stored[], changes: Cha
  * when somebody copies a place while a run writes to it, or copies only the backups.
  * @param state  undefined if the place has neither the file of the line nor any piece
  */
-export async function missingEnd(place: Place, line: string, state: LineState | undefined): Promise<string | undefined> {
+export async function missingEnd(
+  place: Place,
+  listed: readonly Stored[],
+  line: string,
+  state: LineState | undefined,
+): Promise<string | undefined> {
   if (state === undefined)
     return `the changes of a continuous backup (${lineFile(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
   const { revision } = state;
+  const lastIn = (files: readonly Stored[]): number => lastPiece(linesIn(files).get(line) ?? [])?.to ?? 0;
+  if (lastIn(listed) >= revision) return undefined;
   // List the files again, since a run may have written more before it updated the state.
   const files = await place.list();
-  const ends = (linesIn(files).get(line) ?? []).map(({ to }) => to);
-  if (ends.some((to) => to >= revision)) return undefined;
   const bases = (await readCatalogue(place, files)).entries.filter((e) => e.line === line).map(revisionOf);
-  const last = Math.max(...ends, ...bases);
+  const last = Math.max(lastIn(files), ...bases);
   if (last >= revision) return undefined;
   return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${place.name}: it was not copied completely, or somebody removed them`;
 }

@@ -1,8 +1,9 @@
 /** Finds the periods in which every moment can be restored: a backup and all changes after it. */
 import type { Entry } from '../catalogue.ts';
 import type { Place, Stored } from '../place.ts';
+import { RestoreGraph } from '../restore-planner.ts';
 import { readStates } from './line.ts';
-import { Reach, revisionOf } from './reach.ts';
+import { revisionOf } from './reach.ts';
 
 export interface Span {
   readonly clusterId: string;
@@ -19,31 +20,17 @@ export interface Span {
 
 /** Sorted from oldest to newest. @param entries  entries of the catalogue */
 export async function spansIn(place: Place, files: readonly Stored[], entries: readonly Entry[]): Promise<Span[]> {
-  const reach = new Reach(files);
+  const graph = new RestoreGraph(entries, files);
   const states = await readStates(place, files);
-  const spans: Span[] = [];
-  for (const [line, state] of states) {
-    const bases = entries.filter((e) => e.line === line).sort((a, b) => a.revision - b.revision);
-    let last: Span | undefined;
-    for (const base of bases) {
-      const from = revisionOf(base);
-      if (last !== undefined && from <= last.to) continue;
-      const end = reach.way(base).at(-1);
-      const to = end?.to ?? from;
-      const untilMs = Math.max(base.timeMs, to === state.revision ? state.timeMs : (end?.timeMs ?? 0));
-      const { fault } = to === state.revision ? state : {};
-      last = {
-        clusterId: base.clusterId,
-        line,
-        from,
-        to,
-        since: base.time,
-        until: new Date(untilMs).toISOString(),
-        ...(fault && { fault }),
-      };
-      spans.push(last);
-    }
-  }
+  const spans = graph.chains.flatMap((chain) => {
+    const state = states.get(chain.id);
+    if (state === undefined) return [];
+    return graph.windows(chain).map(({ base, revision: to, timeMs }): Span => {
+      const { fault, timeMs: endMs } = to === state.revision ? state : { fault: undefined, timeMs };
+      const until = new Date(Math.max(base.timeMs, endMs)).toISOString();
+      return { clusterId: base.clusterId, line: chain.id, from: revisionOf(base), to, since: base.time, until, ...(fault && { fault }) };
+    });
+  });
   return spans.sort((a, b) => (a.since < b.since ? -1 : 1));
 }
 

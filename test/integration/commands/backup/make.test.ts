@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
 import { readCatalogue } from '../../../../src/commands/backup/catalogue.ts';
-import { choose, olderButFurther } from '../../../../src/commands/backup/choose.ts';
 import { Folder } from '../../../../src/commands/backup/folder.ts';
 import { digest, makeBackup, type MakeOptions } from '../../../../src/commands/backup/make.ts';
 import type { Place } from '../../../../src/commands/backup/place.ts';
@@ -12,6 +11,7 @@ import { BackupKey } from '../../../../src/commands/backup/sealed-file.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
 import { replace } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
+import { choose, olderButFurther } from '../../../support/restore-plans.ts';
 import { sleep } from '../../../support/wait.mjs';
 
 const tmp = scratch();

@@ -98,7 +98,7 @@ it('what only the lost members had stays, however far the member that was behind
   for (let i = 0; i < 10; i++) use(behind);
   const next = await run(behind, '1h');
   expect(names()).toEqual([last, next]);
-  expect(told.at(-1)).toBe(`kept ${last}: nothing proves that a later backup has all that is in it\n`);
+  expect(told.at(-1)).toContain(`goes on from ${last}, `);
   // It goes on being so.
   use(behind);
   expect([await run(behind, '1h')].concat(last).sort()).toEqual(names());
@@ -207,7 +207,7 @@ it('where the cluster takes no marks, all rows are proof, as long as no compacti
   use(store);
   const third = await run(store, '1h', false);
   expect(names()).toEqual([second, third]);
-  expect(told.at(-1)).toContain(`kept ${second}: `);
+  expect(told.at(-1)).toContain(`goes on from ${second}, `);
 });
 
 it('backups of early versions go in their order, but for the last of them', async () => {
@@ -224,7 +224,8 @@ it('backups of early versions go in their order, but for the last of them', asyn
       contains: _contains,
       ...rest
     } = JSON.parse(Buffer.from((await place.read(file)) ?? []).toString()) as Record<string, unknown>;
-    await place.write(file, Buffer.from(JSON.stringify(rest)));
+    // Those versions recognized one history without proof.
+    await place.write(file, Buffer.from(JSON.stringify({ ...rest, history: 'early' })));
   }
   const made: string[] = [];
   for (let i = 0; i < 3; i++) {

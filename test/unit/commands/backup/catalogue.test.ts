@@ -14,9 +14,9 @@ import {
   readCatalogue,
   removeBackup,
 } from '../../../../src/commands/backup/catalogue.ts';
-import { choose, lastBefore, olderButFurther } from '../../../../src/commands/backup/choose.ts';
 import type { Place, Stored } from '../../../../src/commands/backup/place.ts';
 import { RunHold, sweep } from '../../../../src/commands/backup/run-hold.ts';
+import { choose, lastBefore, olderButFurther } from '../../../support/restore-plans.ts';
 
 const stems = ['etcd-20260102T030405Z-0000000a', 'etcd-20260102T040405Z-0000000b', 'etcd-20260103T030405Z-0000000c'] as const;
 const [a, b, c] = stems;
@@ -279,7 +279,7 @@ describe('the one that is meant', () => {
       }
     };
     const of1 = `--cluster-id=c1 \\(${dataOf(a)} by here\\)`;
-    expect(answer()).toMatch(new RegExp(`choose one: ${of1} or --cluster-id=c2 \\(${dataOf(b)} by here\\)$`));
+    expect(answer()).toMatch(new RegExp(`choose one: --cluster-id=c2 \\(${dataOf(b)} by here\\) or ${of1}$`));
     // The second cluster has no backup yet.
     expect(answer(Date.parse(further.time))).toMatch(new RegExp(`choose one that had a backup at that time: ${of1}$`));
     expect(answer(0)).toMatch(/the oldest is of/);
@@ -350,10 +350,10 @@ it('the last backup of a lost cluster is known beside those of the one that took
   expect(before(all({ history: 'x' }, later, further))).toBe(dataOf(a));
   // Named twice by machines that began at the same moment.
   const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
-  expect(before(all({ history: 'x', trace }, { history: 'y', trace }))).toBeUndefined();
+  expect(before(all({ history: 'x', trace, contains: 'ab' }, { history: 'y', trace }))).toBeUndefined();
   expect(before(all({ history: 'x', trace: { ...trace, index: 5 } }, { history: 'y', trace }))).toBe(dataOf(b));
-  const forced = { history: 'x', trace: { ...trace, members: 'a' } };
-  expect(before(all(forced, { history: 'y', trace: { ...trace, members: 'a,b,c' } }))).toBe(dataOf(b));
+  const forced = { history: 'x', trace: { ...trace, term: 3 } };
+  expect(before(all(forced, { history: 'y', trace: trace }))).toBe(dataOf(b));
 });
 
 it('a backup that may not be removed stays as it was', async () => {

@@ -1,15 +1,20 @@
 // Which backups go on from one another: told by what is in them, since a cluster that was made anew has the id of the lost one.
 import { describe, expect, it } from 'vitest';
+import { crc32c } from '../../../../src/base/crc32c.ts';
 import { isTrace, type Traced, Tracer } from '../../../../src/commands/backup/trace.ts';
 import { ModelStore } from '../../../support/model-store.ts';
 
-/** What is noted beside a backup of this store. */
-function traced(store: ModelStore, history = 'h', sealed = false): Traced {
+let marks = 0n;
+
+/** What is noted beside a backup of this store. The store gets the backup's mark. */
+function traced(store: ModelStore, history = 'h', sealed = false, unmarked = false): Traced {
   const tracer = new Tracer();
   store.show(tracer);
   const trace = tracer.trace(sealed);
   expect(isTrace(trace)).toBe(true);
-  return { clusterId: 'c', history, revision: tracer.revision, trace };
+  marks++;
+  if (!unmarked) store.grant(marks);
+  return { clusterId: 'c', history, revision: tracer.revision, trace, mark: marks.toString(16).padStart(16, '0'), unmarked };
 }
 
 function from(store: ModelStore, ...earlier: Traced[]): string | undefined {
@@ -47,10 +52,11 @@ describe.each([false, true])('a later backup of the same store (encrypted: %s)',
   it.each(Object.entries(changes))('goes on from it after %s', (_what, change) => {
     const store = used();
     const before = traced(store, 'h', sealed);
+    const slower = store.copy();
     change(store);
     expect(from(store, before)).toBe('h');
     // Another machine was quicker, and its later backup is listed already.
-    expect(from(used(), before, traced(store, 'h', sealed))).toBe('h');
+    expect(from(slower, before, traced(store, 'h', sealed))).toBe('h');
     expect(from(used(40), before)).toBeUndefined();
   });
 });
@@ -72,25 +78,53 @@ describe('a member that went on alone, and had not had the last writes', () => {
     expect(from(store, traced(last), traced(store, 'new'))).toBe('new');
   });
 
-  it('is told from a cluster whose members were replaced one by one, and from one with the newest row', () => {
+  it('does not go on by the mark of an older backup', () => {
+    const store = used();
+    const old = traced(store);
+    const behind = store.copy();
+    store.put('only/here', '1');
+    const lost = traced(store);
+    behind.force();
+    for (let i = 0; i < 200; i++) behind.put('counter', `new ${i}`);
+    expect([from(behind, old), from(behind, old, lost)]).toEqual(['h', undefined]);
+  });
+
+  it('is told from a cluster whose members were replaced one by one, and from one with all writes', () => {
     const replaced = used(100);
+    const before = traced(replaced);
+    const whole = replaced.copy();
     replaced.members = ['d1', 'e1', 'f1'];
     replaced.put('counter', 'new');
     replaced.compact();
-    expect(from(replaced, traced(last))).toBe('h');
-    const whole = used(100);
+    expect(from(replaced, before)).toBe('h');
     whole.force();
-    expect(from(whole, traced(last))).toBe('h');
+    expect(from(whole, before)).toBe('h');
   });
+});
 
-  it('is not looked for in notes without members', () => {
-    const { members: _, ...trace } = traced(last).trace;
-    const store = used(100);
-    store.force();
-    store.put('counter', 'new');
-    store.compact();
-    expect(from(store, { ...traced(last), trace })).toBe('h');
-  });
+it('without a mark or a checksum as proof, the same store begins a new history', () => {
+  const store = used();
+  const before = traced(store, 'h', false, true);
+  store.put('counter', 'new');
+  expect(from(store, before)).toBe('h');
+  store.compact();
+  expect(from(store, before)).toBeUndefined();
+});
+
+it('goes on by an older mark past a backup that got none, or whose mark came after the snapshot', () => {
+  const store = used();
+  const first = traced(store, 'h', true);
+  store.put('counter', 'new');
+  const concurrent = store.copy();
+  expect(from(concurrent, first, traced(store, 'h', true))).toBe('h');
+  const unmarked = traced(concurrent, 'h', true, true);
+  concurrent.elect();
+  expect(from(concurrent, first, unmarked)).toBe('h');
+});
+
+it('has the checksum that earlier versions computed in two parts', () => {
+  const value = Buffer.alloc(2000, 'row');
+  expect(crc32c(0, value)).toBe(crc32c(crc32c(0, value, 0, 512), value, 512));
 });
 
 it('a store of leases and locks goes on although none of its keys is left', () => {
@@ -154,18 +188,17 @@ describe('another history with the same id', () => {
 
 it('a mark that the run did not count on proves nothing, though it could not be revoked', () => {
   const store = used();
-  const before = { ...traced(store), mark: '000000000000000a' };
+  const before = { ...traced(store), mark: '0000000000000a0a' };
   const contained = (earlier: Traced): readonly Traced[] => {
     const tracer = new Tracer([earlier]);
     store.show(tracer);
     return tracer.contained();
   };
-  store.grant(10n);
+  store.grant(0xa0an);
   expect(contained(before)).toHaveLength(1);
   expect(contained({ ...before, unmarked: true, trace: { ...before.trace, content: 'none' } })).toEqual([]);
 });
 
 it('names beside an encrypted backup cannot be guessed', () => {
-  const { keys, tail } = traced(used(), 'h', true).trace;
-  for (const mark of [...keys.split(','), ...tail.split(',')]) expect(mark).toMatch(/^[0-9a-f]+\.0\/[0-9a-f]+\/[0-9a-f]{2}\/[0-9a-f]{2}$/);
+  expect(traced(used(), 'h', true).trace).toEqual({ term: 2, index: 64, compacted: 0, below: 0, keys: '', tail: '3d.0' });
 });

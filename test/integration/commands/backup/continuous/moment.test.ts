@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
-import { dataOf, type Entry, entryOf, entryText, newStem } from '../../../../../src/commands/backup/catalogue.ts';
+import { dataOf, type Entry, entryOf, entryText, newStem, readCatalogue } from '../../../../../src/commands/backup/catalogue.ts';
 import { stateOf } from '../../../../../src/commands/backup/continuous/line-state.ts';
-import { baseOf, changesFrom, otherWay } from '../../../../../src/commands/backup/continuous/moment.ts';
+import { changesFrom } from '../../../../../src/commands/backup/continuous/moment.ts';
 import { type Moment, PastStore } from '../../../../../src/commands/backup/continuous/past.ts';
 import { pack, pieceBytes, pieceName } from '../../../../../src/commands/backup/continuous/piece.ts';
 import { RecordType, RecordWriter } from '../../../../../src/commands/backup/continuous/records.ts';
@@ -16,6 +16,8 @@ import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
 import { Folder } from '../../../../../src/commands/backup/folder.ts';
 import { KeyRing } from '../../../../../src/commands/backup/key-ring.ts';
 import { markSeconds } from '../../../../../src/commands/backup/proof.ts';
+import { findDetour } from '../../../../../src/commands/backup/restore-advice.ts';
+import { planRestore, RestoreGraph } from '../../../../../src/commands/backup/restore-planner.ts';
 import { BackupKey } from '../../../../../src/commands/backup/sealed-file.ts';
 import { realTool } from '../../../../../src/commands/util/offline.ts';
 import type { StoreContent } from '../../../../../src/store/bbolt/bolt-store.ts';
@@ -283,17 +285,17 @@ it('finds a sound backup for a revision, and names one that leads there in anoth
     made('lost', 12, { history: 'lost' }),
   ];
   const found = (...entries: Entry[]): (string | undefined)[] => {
-    const { base: one, other } = baseOf({ entries, problems: [] }, [], 12, '');
-    return [one.name, other?.name];
+    const [{ base: one }, ...others] = planRestore(new RestoreGraph(entries, []), { revision: 12, clusterId: '' }, 'x');
+    return [one.name, others.find((plan) => plan.base.history !== one.history)?.base.name];
   };
   expect(found(later, corrupt)).toEqual(['later', undefined]);
   expect(found(corrupt)).toEqual(['corrupt', undefined]);
   expect(found(later, corrupt, lost)).toEqual(['later', 'lost']);
   expect(() => found(corrupt, made('another', 15, { trace, clusterId: 'another' }))).toThrow(
-    /several clusters lead to revision 12; choose one: --cluster-id=.* or --cluster-id=another /,
+    /2 clusters; choose one that leads to revision 12: --cluster-id=.* or --cluster-id=another /,
   );
   expect(() => found(later, made('behind', 5, { clusterId: 'another' }))).toThrow(
-    /only those of one lead to revision 12; if you mean that one, give --cluster-id=\S+ \(later /,
+    /2 clusters; choose one that leads to revision 12: --cluster-id=\S+ \(later by \S+$/,
   );
 });
 
@@ -315,14 +317,23 @@ it('knows an earlier backup whose changes lead to the same state, for a damaged 
     await place.write(entryOf(stem), entryText(entry));
     return { format: 1, ...entry, timeMs: start };
   };
+  const otherWay = async (failed: Entry, revision: number, damaged = failed.name): Promise<Entry | undefined> => {
+    const files = await place.list();
+    const { entries } = await readCatalogue(place, files);
+    const graph = new RestoreGraph(
+      entries.toSorted((a, b) => b.revision - a.revision),
+      files,
+    );
+    return findDetour(graph, failed, revision, (e) => e.name !== damaged && e.since !== damaged);
+  };
   await piece(11, 1, 2, 3);
   await piece(20, 4);
   const [first, second, third] = [await listed(10), await listed(12), await listed(19)];
-  expect((await otherWay(place, second, 13))?.name).toBe(first.name);
-  expect(await otherWay(place, first, 10)).toBeUndefined();
-  expect(await otherWay(place, third, 20)).toBeUndefined();
+  expect((await otherWay(second, 13))?.name).toBe(first.name);
+  expect(await otherWay(first, 10)).toBeUndefined();
+  expect(await otherWay(third, 20)).toBeUndefined();
   // One that needs the damaged whole backup is no way.
   const last = await listed(13, second.name);
-  expect((await otherWay(place, last, 13))?.name).toBe(second.name);
-  expect((await otherWay(place, last, 13, second.name))?.name).toBe(first.name);
+  expect((await otherWay(last, 13))?.name).toBe(second.name);
+  expect((await otherWay(last, 13, second.name))?.name).toBe(first.name);
 });

@@ -6,7 +6,7 @@ import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KV, Lease, Maintenance } from '../../../../../src/api/gen/methods.ts';
 import { utf8 } from '../../../../../src/base/bytes.ts';
 import { Folder } from '../../../../../src/commands/backup/folder.ts';
-import { snapshotIn } from '../../../../../src/commands/backup/continuous/past-of.ts';
+import { snapshotIn } from '../../../../../src/commands/backup/continuous/snapshot-of.ts';
 import { RealDisk } from '../../../../../src/host/real-disk.ts';
 import { bucketNames } from '../../../../../src/store/backend.ts';
 import type { StoreContent } from '../../../../../src/store/bbolt/bolt-store.ts';

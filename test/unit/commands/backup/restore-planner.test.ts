@@ -1,8 +1,9 @@
 // Which backup a restore begins with, when changes lead on from several.
 import { expect, it } from 'vitest';
-import type { Entry } from '../../../../../src/commands/backup/catalogue.ts';
-import { pieceName } from '../../../../../src/commands/backup/continuous/piece.ts';
-import { Reach } from '../../../../../src/commands/backup/continuous/reach.ts';
+import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
+import { pieceName } from '../../../../src/commands/backup/continuous/piece.ts';
+import { planRestore, RestoreGraph } from '../../../../src/commands/backup/restore-planner.ts';
+import { choose } from '../../../support/restore-plans.ts';
 
 const minute = 60_000;
 const start = Date.UTC(2026, 5, 1);
@@ -17,9 +18,10 @@ const [a, b] = ['0000000a', '0000000b'] as const;
 
 /** Name and flags of the backup that is taken in place of the newest. */
 function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...entries: Entry[]): string[] {
-  const reach = new Reach(files);
-  const one = reach.latest({ entries, problems: [] }, entries[0] as Entry, at === undefined ? undefined : start + at * minute);
-  return [one.name, reach.flagsFor(one)];
+  const graph = new RestoreGraph(entries, files);
+  const [{ base }] = planRestore(graph, { clusterId: '', atMs: at === undefined ? undefined : start + at * minute }, '');
+  const { revision } = graph.pathFrom(base);
+  return [base.name, revision > base.revision ? `--backup=${base.name} --revision=${revision}` : '--backup'];
 }
 
 it('begins with the backup whose changes go on, not with one that was made by hand since', () => {
@@ -31,7 +33,7 @@ it('begins with the backup whose changes go on, not with one that was made by ha
   expect(taken([changes(a, 11, 15, 14)], undefined, hand, first)).toEqual(['hand', '--backup']);
   // The clock of the other machine was ahead.
   const ahead = entry('ahead', 15, 99_999);
-  const latest = (nowMs?: number): string => new Reach(files, nowMs).latest({ entries: [ahead, first], problems: [] }, ahead).name;
+  const latest = (nowMs = Infinity): string => choose({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
   expect([latest(start + 71 * minute), latest()]).toEqual(['first', 'ahead']);
   for (const other of [{ history: 'i' }, { corrupt: true }])
     expect(taken(files, undefined, hand, entry('first', 10, 0, { line: a, ...other }))[0]).toBe('hand');
@@ -53,7 +55,12 @@ it('takes the changes of a run whose clock was wrong for a while', () => {
   const year = 366 * 24 * 60;
   const now = start + 100 * minute;
   const latest = (at: number | undefined, ...files: ReturnType<typeof changes>[]): string =>
-    new Reach(files, now).latest({ entries: [hand, first], problems: [] }, hand, at === undefined ? undefined : start + at * minute).name;
+    choose(
+      { entries: [hand, first], problems: [] },
+      '',
+      { clusterId: '', nowMs: now, atMs: at === undefined ? undefined : start + at * minute },
+      files,
+    ).name;
   for (const wrong of [year, -year])
     for (const at of [undefined, 50, 80]) {
       expect(latest(at, changes(a, 11, 12, wrong), changes(a, 13, 20, 40), changes(a, 21, 30, 70)), `${wrong} ${at}`).toBe('first');
@@ -67,4 +74,11 @@ it('takes the line of the run that went on longest, and none that was lost befor
   expect(taken(files, undefined, second, first)[0]).toBe('first');
   expect(taken(files, 20, second, first)[0]).toBe('second');
   expect(taken([changes(a, 11, 40, 9)], undefined, second, first)[0]).toBe('second');
+});
+
+it('takes the changes that went on after a backup without proof, which began a history of its own', () => {
+  const trace = (index: number): Partial<Entry> => ({ trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' } });
+  const [hand, first] = [entry('hand', 15, 600, { history: 'i', ...trace(30) }), entry('first', 10, 0, { line: a, ...trace(20) })];
+  expect(taken([changes(a, 11, 40, 700)], undefined, hand, first)[0]).toBe('first');
+  expect(taken([changes(a, 11, 40, 599)], undefined, hand, first)[0]).toBe('hand');
 });
