@@ -42,6 +42,8 @@ export interface Entry extends Provable {
   readonly revision: number;
   /** Version of the server. */
   readonly version: string;
+  /** The member's quota. Absent if it did not report one, and in entries of early versions. */
+  readonly quotaBytes?: number;
   /** Size and SHA-256 of the backup file. */
   readonly bytes: number;
   readonly sha256: string;
@@ -130,6 +132,7 @@ export function parseEntry(file: string, bytes: Uint8Array): Entry {
     texts.every((name) => typeof o[name] === 'string') &&
     Number.isSafeInteger(o.bytes) &&
     Number.isSafeInteger(o.revision) &&
+    typeof (o.quotaBytes ?? 0) === 'number' &&
     [o.keyId, o.history, o.mark, o.contains, o.containsNeeded, o.line, o.since].every((id) => id === undefined || typeof id === 'string') &&
     (o.recipients === undefined || (Array.isArray(o.recipients) && o.recipients.every((one) => typeof one === 'string'))) &&
     !Number.isNaN(timeMs) &&

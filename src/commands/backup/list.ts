@@ -8,7 +8,7 @@ export const list: CommandSpec = {
   name: 'list',
   summary: 'Show the backups of a place',
   about: [
-    'Shows what can be restored, the newest first: name, time, revision, size, version of the server, cluster, and whether it is encrypted. Of a continuous backup it says between which times any moment can be restored.',
+    'Shows what can be restored, the newest first: name, time, revision, size, version of the server, cluster, and whether it is encrypted. It names the full backup that each differential one needs. Of a continuous backup it says between which times any moment can be restored.',
   ],
   examples: [
     { command: 'backup list --from=/mnt/backups -w table', about: 'as a table' },
@@ -25,6 +25,8 @@ export const list: CommandSpec = {
       const spans = await backups.spansIn(place, files, entries);
       for (const problem of problems) stderr(`left out: ${problem}\n`);
       if (format !== 'json') for (const span of spans) stderr(`${backups.spanText(span)}\n`);
+      if (format !== 'json')
+        for (const { name, since } of entries) if (since !== undefined) stderr(`${name} is a differential backup: it needs ${since}\n`);
       if (entries.length === 0) stderr(`no backup in ${place.name}\n`);
       inv.page(
         format === 'json'

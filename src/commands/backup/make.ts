@@ -24,6 +24,7 @@ export interface Taken {
   readonly clusterId: string;
   readonly memberId: string;
   readonly version: string;
+  readonly quotaBytes?: number;
   /** The cluster did not accept the mark. */
   readonly unmarked?: boolean;
   /** The member's data differs from that of other members. */
@@ -142,6 +143,7 @@ export async function makeBackup(options: MakeOptions): Promise<Made> {
       memberId: taken.memberId,
       host: hostname(),
       version: taken.version,
+      ...(taken.quotaBytes === undefined ? {} : { quotaBytes: taken.quotaBytes }),
       bytes,
       sha256,
       ...seal?.note,

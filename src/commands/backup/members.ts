@@ -172,6 +172,7 @@ export async function takeSnapshot(
           clusterId,
           memberId: idText(status.header?.memberId),
           version: status.version,
+          ...(status.dbSizeQuota > 0 ? { quotaBytes: status.dbSizeQuota } : {}),
           ...(marked ? {} : { unmarked: true }),
           ...(isCorrupt ? { corrupt: true } : {}),
           ...(isContinued ? { since: whole } : {}),

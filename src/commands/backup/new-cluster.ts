@@ -1,7 +1,10 @@
 /** Settings of a restored member, and the next steps for the user. */
-import type { Flags } from '../cli/flags.ts';
-import type { NewMember, Restored } from '../../server/offline/restore.ts';
 import { AlarmType } from '../../api/gen/etcdserverpb.ts';
+import { humanBytes } from '../../base/human-bytes.ts';
+import { defaultQuotaBytes } from '../../server/apply/quota.ts';
+import type { NewMember } from '../../server/offline/restore.ts';
+import type { Flags } from '../cli/flags.ts';
+import { shellWord } from '../cluster/doctor/remedy-line.ts';
 import { newMember, newMemberFlags } from '../util/snapshot.ts';
 
 /** The data with which the new cluster begins. */
@@ -13,6 +16,10 @@ export interface Start {
 }
 
 const tokenFlag = 'initial-cluster-token';
+/** More revisions than clients can have seen since a backup: eleven days of 1,000 writes per second. */
+const advisedBump = 1_000_000_000;
+/** Above this share of the quota, the first writes may exceed it. */
+const quotaShareMax = 0.9;
 
 export const memberFlags = newMemberFlags.map((flag) =>
   flag.name === tokenFlag ? { ...flag, usage: `${flag.usage}; with --initial-cluster, the backup's name by default` } : flag,
@@ -31,15 +38,69 @@ export function memberOf(flags: Flags, { name, revision }: Start): NewMember {
   return { ...member, initialClusterToken: member.bumpRevision > 0 ? `${token}+${member.bumpRevision}` : token };
 }
 
-/** What the user has to do before the new cluster works, one line for each step. */
-export function nextSteps(flags: Flags, { name, revision }: Start, { initialClusterToken }: NewMember, { alarms }: Restored): string[] {
-  const steps: string[] = [];
-  if (initialClusterToken !== flags.string(tokenFlag))
-    steps.push(
-      `restore the other members from the same backup: --backup=${name}${revision === undefined ? '' : ` --revision=${revision}`}; with \`snapshot restore\`, also --initial-cluster-token=${initialClusterToken}`,
-    );
+/** The peer URLs of each other member of the new cluster, by name. */
+export function otherMembers({ name: own, initialCluster }: NewMember): Map<string, string[]> {
+  const members = new Map<string, string[]>();
+  for (const [, name = '', url = ''] of initialCluster.matchAll(/([^,=]+)=([^,]*)/g))
+    if (name !== own) members.set(name, [...(members.get(name) ?? []), url]);
+  return members;
+}
+
+/**
+ * The command that restores each other member to the same state.
+ * @param selection  flags that select this state, whatever is added to the backups meanwhile
+ * @param repeated  names of the flags that are repeated if they were given
+ */
+export function adviseOnMembers(flags: Flags, member: NewMember, selection: readonly string[], repeated: readonly string[]): string[] {
+  const flag = (name: string, value: string): string => `--${name}=${shellWord(value)}`;
+  const given = (names: readonly string[]): string[] => names.filter((name) => flags.given(name));
+  const common = given([...repeated, 'bump-revision', 'mark-compacted', 'initial-cluster', tokenFlag]).map((name) =>
+    flags.bool(name) ? `--${name}` : flag(name, flags.typed(name)),
+  );
+  const commands = [...otherMembers(member)].map(([name, urls]) => {
+    const dirs = given(['data-dir', 'wal-dir']).map((dir) => flag(dir, renameIn(flags.string(dir), member.name, name)));
+    const own = [flag('name', name), flag('initial-advertise-peer-urls', urls.join(',')), ...dirs];
+    return `  ${['tsetcd backup restore', ...selection, ...common, ...own].join(' ')}`;
+  });
+  if (commands.length === 0) return [];
+  const token = flags.given(tokenFlag) ? [] : [`with \`snapshot restore\`, also --${tokenFlag}=${member.initialClusterToken}`];
+  return ['restore the other members to the same state, each on its own machine:', ...commands, ...token];
+}
+
+/** Replaces a member's name where it ends the name of a directory, as in `/data/m1.etcd` or `/data/etcd-m1/wal`. */
+function renameIn(path: string, from: string, to: string): string {
+  const escaped = from.replace(/[^\w]/g, '\\$&');
+  // In /var/lib/etcd, the last word does not mean a member that happens to be called so.
+  return from === 'etcd' ? path : path.replace(new RegExp(`(?<=^|[/_-])${escaped}(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
+}
+
+/** @param quotaBytes  that of the cluster that was backed up, if known */
+export function adviseOnSize(sizeBytes: number, revision: number, quotaBytes = defaultQuotaBytes): string[] {
+  const size = `the restored store has ${humanBytes(sizeBytes)}`;
+  if (sizeBytes > quotaBytes * quotaShareMax)
+    return [
+      `warning: ${size}, and a member takes no writes above its quota, ${humanBytes(quotaBytes)}: start every member with a larger --quota-backend-bytes, or restore again with --compact-revision=${revision} to leave out the history`,
+    ];
+  if (sizeBytes <= defaultQuotaBytes * quotaShareMax) return [size];
+  return [`warning: ${size}, too much for the default quota: start every member with --quota-backend-bytes=${quotaBytes}, as before`];
+}
+
+/**
+ * Clients that have seen a later revision keep their caches, and their watches miss the next changes.
+ * @param seen  the highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded
+ */
+export function adviseOnBump(revision: number, seen: number | undefined, bump: number): string[] {
+  if (seen === undefined ? bump > 0 : seen <= revision || seen < revision + bump) return [];
+  const remedy = `restore all members with --bump-revision=${advisedBump} --mark-compacted, and restart those clients`;
+  return [
+    seen === undefined
+      ? `if clients that watch or cache, such as Kubernetes, have seen revisions after ${revision}: ${remedy}`
+      : `warning: clients have seen revisions up to ${seen}, which will be used again. Those that watch or cache, such as Kubernetes, would keep serving the lost history: ${remedy}`,
+  ];
+}
+
+export function adviseOnAlarms(alarms: readonly AlarmType[]): string[] {
   const names = [...(alarms.includes(AlarmType.NOSPACE) ? ['NOSPACE'] : []), ...(alarms.includes(AlarmType.CORRUPT) ? ['CORRUPT'] : [])];
-  if (names.length > 0)
-    steps.push(`the backup has the alarm ${names.join(' and ')}: the new cluster takes no writes until \`tsetcd alarm disarm\``);
-  return steps;
+  if (names.length === 0) return [];
+  return [`the backup has the alarm ${names.join(' and ')}: the new cluster takes no writes until \`tsetcd alarm disarm\``];
 }

@@ -4,13 +4,14 @@ import { badArgs } from '../process/exit.ts';
 import { stderr } from '../process/output.ts';
 import { BackupError } from './backup-error.ts';
 import type { Entry } from './catalogue.ts';
+import { compactedAt } from './continuous/compactions.ts';
 import { readState } from './continuous/line.ts';
 import type { LineState } from './continuous/line-state.ts';
 import { ChangesBroken, readChanges } from './continuous/moment.ts';
 import type { Changes, Moment } from './continuous/past.ts';
 import { revisionOf } from './continuous/reach.ts';
 import { Scratch } from './continuous/scratch.ts';
-import { clockDoubts, missingEnd } from './continuous/shortfall.ts';
+import { clockDoubts, missingEnd, stallText } from './continuous/shortfall.ts';
 import type { KeyRing } from './key-ring.ts';
 import { atMs, type Opened } from './open-place.ts';
 import type { Place, Stored } from './place.ts';
@@ -21,9 +22,10 @@ import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from 
 export interface RestorePoint {
   readonly entry: Entry;
   readonly changes: Changes;
-  readonly graph: RestoreGraph;
-  /** The last known state of the backup's chain. */
-  readonly state: LineState | undefined;
+  /** Up to this revision, the cluster was compacted at that moment; 0 if the backup itself tells. */
+  readonly compacted: number;
+  /** The highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded. */
+  readonly seenRevision: number | undefined;
   close(): void;
 }
 
@@ -95,7 +97,11 @@ export async function openRestorePoint(
     for (const line of await describeChanges(place, { entry, state, ...found }, moment)) stderr(`${line}\n`);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
       stderr(`the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`);
-    return { entry, changes, graph, state, close: () => scratch.close() };
+    const compacted = changes.revision > entry.revision ? Math.max(changes.compacted, compactedAt(state?.compaction, changes.revision)) : 0;
+    const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
+    const seen = Math.max(state?.revision ?? 0, ...reached);
+    const seenRevision = seen > changes.revision || (state !== undefined && state.fault === undefined) ? seen : undefined;
+    return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {
     scratch.close();
     const isBroken = error instanceof ChangesBroken;
@@ -118,7 +124,12 @@ const isLaterState = (newer: RestorePlan | undefined, plan: RestorePlan, changes
 /** Says which changes are applied, and why they may not be exactly those that the user wants. */
 async function describeChanges(
   place: Place,
-  { entry, changes, state, files }: Pick<RestorePoint, 'entry' | 'changes' | 'state'> & { readonly files: readonly Stored[] },
+  {
+    entry,
+    changes,
+    state,
+    files,
+  }: Pick<RestorePoint, 'entry' | 'changes'> & { readonly state: LineState | undefined; readonly files: readonly Stored[] },
   { atMs, revision }: Moment,
 ): Promise<string[]> {
   const { timeMs, next } = changes;
@@ -134,6 +145,8 @@ async function describeChanges(
     );
   }
   if (atMs !== undefined) lines.push(...clockDoubts(entry, files, changes, atMs));
+  const stall = state !== undefined && changes.revision >= state.revision ? stallText(state) : undefined;
+  if (stall !== undefined) lines.push(`warning: ${stall}`);
   if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
   const missing = await missingEnd(place, files, entry.line, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];

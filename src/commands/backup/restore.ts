@@ -1,6 +1,7 @@
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import type { Invocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { counted } from '../cli/words.ts';
 import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { ioText } from '../process/io-text.ts';
 import { stderr, stdout } from '../process/output.ts';
@@ -9,12 +10,18 @@ import { byName } from '../util/snapshot.ts';
 import type { Entry } from './catalogue.ts';
 import type { LastWhole, OpenedBackup } from './difference/backup-file.ts';
 import { decryptFlags, keyRingOf } from './key-flags.ts';
-import { memberFlags, memberOf, nextSteps } from './new-cluster.ts';
+import { adviseOnAlarms, adviseOnBump, adviseOnMembers, adviseOnSize, memberFlags, memberOf, otherMembers } from './new-cluster.ts';
 import { from, type Opened, whichFlags, withPlace } from './open-place.ts';
 import type { RestorePlan } from './restore-planner.ts';
 import type { RestorePoint } from './restore-point.ts';
 
 const copyBytes = 1024 * 1024;
+
+const compactFlag: FlagSpec = {
+  name: 'compact-revision',
+  type: 'uint',
+  usage: 'leave out the history before this revision; by default what was compacted at that moment; 0 keeps all that the backup has',
+};
 
 /** The selected moment, with its backup decrypted and checked. */
 export interface Selected extends RestorePoint {
@@ -33,7 +40,7 @@ export async function withSelected(
   work: (selected: Selected) => Promise<void>,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<void> {
-  const [{ openRestorePoint }, { snapshotIn }, { PastStore }] = await Promise.all([
+  const [{ openRestorePoint }, { snapshotIn }, { PastStore, lostLeaseSeconds }] = await Promise.all([
     import('./restore-point.ts'),
     import('./continuous/snapshot-of.ts'),
     import('./continuous/past.ts'),
@@ -46,12 +53,30 @@ export async function withSelected(
     file = await all.backups.openBackup(all.place, entry, keys);
     await check(all, file, entry, changes.revision);
     const isBackup = changes.revision === Math.max(1, entry.revision);
-    const content = isBackup ? snapshotIn(file) : new PastStore(snapshotIn(file), changes);
+    const past = isBackup ? undefined : new PastStore(snapshotIn(file), changes);
+    const content = past ?? snapshotIn(file);
+    const guessed = past?.countGuessedKeys() ?? 0;
+    all.quiet();
+    if (guessed > 0)
+      stderr(`warning: the lease TTL of ${counted(guessed, 'key')} is not in the backup; ${lostLeaseSeconds} s is assumed\n`);
     await work({ ...point, file, revision: changes.revision, isBackup, content });
   } finally {
     file?.close();
     point.close();
   }
+}
+
+/** Leaves out history as the flags say. `compacted` is 0 if none is left out. */
+async function compact({ flags }: Invocation, selected: Selected): Promise<Pick<Selected, 'content' | 'compacted'>> {
+  const { revision } = selected;
+  const given = flags.given(compactFlag.name) ? flags.int(compactFlag.name) : selected.compacted;
+  if (given > revision) throw badArgs(`--compact-revision is at most ${revision}, the revision to restore`);
+  const compacted = flags.bool('mark-compacted') ? revision : given;
+  const content = (await import('./compacted-store.ts')).compactStore(selected.content, compacted);
+  if (content === selected.content) return { content, compacted: 0 };
+  if (!flags.given(compactFlag.name) && !flags.bool('mark-compacted'))
+    stderr(`the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`);
+  return { content, compacted };
 }
 
 /**
@@ -97,7 +122,7 @@ export const restore: CommandSpec = {
   name: 'restore',
   summary: 'Make a data directory from a backup',
   about: [
-    'Makes the data directory of a member of a new cluster that begins with the data of the newest backup, or of the newest one at a time. Behind a backup of `run --continuous` come its changes, up to the newest, or to the one that --at or --revision names. It says which one it takes: for the other members of the new cluster name the same one by --backup.',
+    'Makes the data directory of a member of a new cluster that begins with the data of the newest backup, or of the newest one at a time. Behind a backup of `run --continuous` come its changes, up to the newest, or to the one that --at or --revision names. It prints which one it takes, the size of the new store, and the command for each other member of --initial-cluster.',
     'The directory is for `tsetcd server`. An etcd cannot open it: for one, take `backup fetch` and then `etcdutl snapshot restore`.',
     'When clients have seen revisions newer than the backup, --bump-revision and --mark-compacted keep these from meaning something else later.',
   ],
@@ -106,15 +131,25 @@ export const restore: CommandSpec = {
     { command: 'backup restore --from=/mnt/backups --at=2026-01-31T08:00Z --data-dir=new.etcd', about: 'as it was before the accident' },
     { command: 'backup restore --from=/mnt/backups --revision=123456 --data-dir=new.etcd', about: 'as it was at a revision' },
   ],
-  flags: byName([...whichFlags, ...decryptFlags, ...from, ...memberFlags]),
+  flags: byName([...whichFlags, ...decryptFlags, ...from, ...memberFlags, compactFlag]),
   required: ['from'],
   run: (inv) =>
     withPlace(inv, 'from', async (all) => {
       if (inv.args.length > 0) throw badArgs('backup restore takes no arguments: a certain backup is named by --backup');
       const { offline, tool, backups } = all;
-      const write = async ({ entry, file, revision, isBackup, content }: Selected): Promise<void> => {
-        const start = { name: entry.name, ...(isBackup ? {} : { revision }) };
-        const member = memberOf(inv.flags, start);
+      const { flags } = inv;
+      const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {
+        const member = memberOf(flags, base);
+        await offline.checkNewMember(tool, member);
+        if (otherMembers(member).size > 0 && flags.given('backup') && !flags.given('revision') && revision > Math.max(1, base.revision))
+          throw badArgs(
+            `changes follow ${base.name}, and all members must get the same ones: add the revision that the first member got, --revision=${revision} for all changes, or ${Math.max(1, base.revision)} for none`,
+          );
+      };
+      const write = async (selected: Selected): Promise<void> => {
+        const { entry, file, revision, isBackup, seenRevision } = selected;
+        const { content, compacted } = await compact(inv, selected);
+        const member = memberOf(flags, { name: entry.name, ...(isBackup ? {} : { revision }) });
         const disk = backups.withFile(tool.disk, file);
         const made = await offline.restoreSnapshot(
           { ...tool, disk },
@@ -122,9 +157,19 @@ export const restore: CommandSpec = {
         );
         all.quiet();
         stdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
-        for (const step of nextSteps(inv.flags, start, member, made)) stderr(`${step}\n`);
+        const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
+        // A recorder that still runs may note another compaction before the next member is restored.
+        if (!member.markCompacted && (!isBackup || compacted > 0)) selection.push(`--compact-revision=${compacted}`);
+        const repeated = [...from, ...decryptFlags].map(({ name }) => name);
+        const advice = [
+          ...adviseOnSize(made.sizeBytes, revision, entry.quotaBytes),
+          ...adviseOnBump(revision, seenRevision, member.bumpRevision),
+          ...adviseOnMembers(flags, member, selection, repeated),
+          ...adviseOnAlarms(made.alarms),
+        ];
+        for (const line of advice) stderr(`${line}\n`);
       };
-      await withSelected(inv, all, write, ({ base }) => offline.checkNewMember(tool, memberOf(inv.flags, { name: base.name })));
+      await withSelected(inv, all, write, prepare);
       return 0;
     }),
 };
@@ -143,7 +188,7 @@ export const fetch: CommandSpec = {
       about: 'of the day before yesterday',
     },
   ],
-  flags: byName([...whichFlags, ...decryptFlags, ...from]),
+  flags: byName([...whichFlags, ...decryptFlags, ...from, compactFlag]),
   required: ['from'],
   complete: ['files'],
   run: (inv) =>
@@ -153,14 +198,22 @@ export const fetch: CommandSpec = {
       // Fails now if the target folder does not exist, not after downloading gigabytes.
       const part = new PartFile(target);
       try {
-        await withSelected(inv, all, async ({ file, isBackup, content }) => {
-          const { writeSnapshot } = await import('./continuous/snapshot-of.ts');
-          if (!isBackup || file.difference !== undefined) await writeSnapshot(content, all.tool.clock, (bytes) => part.write(bytes));
-          else {
-            const bytes = Buffer.allocUnsafe(copyBytes);
-            for (let at = 0, n = 0; (n = file.read(bytes, at)) > 0; at += n) part.write(bytes.subarray(0, n));
-          }
+        await withSelected(inv, all, async (selected) => {
+          const { entry, file, revision, isBackup, seenRevision } = selected;
+          const [{ content, compacted }, { writeSnapshot }] = await Promise.all([
+            compact(inv, selected),
+            import('./continuous/snapshot-of.ts'),
+          ]);
+          let sizeBytes = 0;
+          const write = (bytes: Uint8Array): void => {
+            part.write(bytes);
+            sizeBytes += bytes.length;
+          };
+          if (!isBackup || compacted > 0 || file.difference !== undefined) await writeSnapshot(content, all.tool.clock, write);
+          else for (let bytes = Buffer.allocUnsafe(copyBytes), n = 0; (n = file.read(bytes, sizeBytes)) > 0;) write(bytes.subarray(0, n));
           part.finish();
+          const advice = [...adviseOnSize(sizeBytes, revision, entry.quotaBytes), ...adviseOnBump(revision, seenRevision ?? revision, 0)];
+          for (const line of advice) stderr(`${line}\n`);
         });
       } catch (error) {
         part.abandon();

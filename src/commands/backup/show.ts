@@ -36,7 +36,7 @@ export const show: CommandSpec = {
   summary: 'Show the keys in a backup',
   about: [
     'Shows keys and values of the newest backup, or as they were at a time or revision, without restoring them: all, or those with a prefix.',
-    'With -w json and without --decode, they are the lines that `export` writes: `apply` brings them back into a running cluster, and writes only what differs. `import` also takes keys with leases.',
+    'With -w json and without --decode, they are the lines that `export` writes: `apply` brings them back into a running cluster, and writes only what differs. `import --overwrite` also takes keys with leases.',
   ],
   examples: [
     { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'what lay below config/ ten minutes ago' },

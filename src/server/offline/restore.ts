@@ -69,6 +69,8 @@ export interface Restored {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
   readonly rows: number;
+  /** The size that counts against the quota. */
+  readonly sizeBytes: number;
   /** The newest revision, including the bump. */
   readonly revision: number;
   /**
@@ -111,7 +113,7 @@ export function restoreSnapshot(tool: Tool, options: RestoreOptions): Promise<Re
       // next attempt reports it.
       makeDirs(disk, paths.backendDir, 0o700);
       await source.verify(options.skipHashCheck);
-      const { rows, revision, alarms } = await buildStore(tool, source, paths.backendDir, founding, options);
+      const built = await buildStore(tool, source, paths.backendDir, founding, options);
       await writeRaftState(tool, paths, founding);
       made.complete();
       for (const m of founding.members)
@@ -128,7 +130,7 @@ export function restoreSnapshot(tool: Tool, options: RestoreOptions): Promise<Re
         'data-dir': dataDir,
         'snap-dir': `${dataDir}/member/snap`,
       });
-      return { dataDir, walDir: shownWalDir, memberId: founding.memberId, clusterId: founding.clusterId, rows, revision, alarms };
+      return { dataDir, walDir: shownWalDir, memberId: founding.memberId, clusterId: founding.clusterId, ...built };
     } finally {
       made?.release();
       source.close();
@@ -267,7 +269,7 @@ async function buildStore(
   dir: string,
   founding: Founding,
   { bumpRevision: bump, content: changed }: RestoreOptions,
-): Promise<Pick<Restored, 'rows' | 'revision' | 'alarms'>> {
+): Promise<Pick<Restored, 'rows' | 'sizeBytes' | 'revision' | 'alarms'>> {
   const { disk, clock, storageLog } = tool;
   // Read the source first, so that an invalid one is found before anything is written.
   const snapshot = source.open();
@@ -310,7 +312,7 @@ async function buildStore(
   builder.addEntry('meta', utf8('term'), encodeMetaIndex(1));
   builder.addEntry('meta', utf8('confState'), confStateJson(founding.confState));
   await builder.finish();
-  return { rows, revision, alarms: [...alarms] };
+  return { rows, sizeBytes: builder.sizeBytes(), revision, alarms: [...alarms] };
 }
 
 async function writeRaftState(tool: Tool, paths: { readonly snapDir: string; readonly walDir: string }, founding: Founding): Promise<void> {

@@ -11,7 +11,7 @@ import { LogBackend } from './log-backend.ts';
  * is cheaper. A crash before `finish` leaves a directory that must be removed; the caller renames
  * it afterwards.
  */
-export function buildBackend(options: LogBackendOptions, how?: { readonly inSlices: boolean }): BackendBuilder {
+export function buildBackend(options: LogBackendOptions, how?: { readonly inSlices: boolean }): BackendBuilder & { sizeBytes(): number } {
   options.disk.removeTree(options.dir);
   const backend = new LogBackend(options, { build: how?.inSlices === true ? 'in slices' : 'at once' });
   return {
@@ -22,6 +22,7 @@ export function buildBackend(options: LogBackendOptions, how?: { readonly inSlic
     addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
       backend.put(bucket, key, value);
     },
+    sizeBytes: () => backend.sizeBytes,
     finish(): Promise<void> {
       backend.finishBuild();
       return Promise.resolve();

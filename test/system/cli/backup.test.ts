@@ -326,7 +326,7 @@ it.each(places)(`lists nothing in %s that is not whole after ${kills} kills`, { 
       clearTimeout(timer);
     }
     const list = await backup('list', '--from', to);
-    expect(list.stderr).toBe('');
+    expect(list.stderr.replace(/^.* is a differential backup: .*\n/gm, '')).toBe('');
     const names = list.stdout.match(/^[^,]+/gm) ?? [];
     const keys = ['--encryption-key-file', key, '--allow-unencrypted'];
     const seen = await backup('verify', '--from', to, ...keys);

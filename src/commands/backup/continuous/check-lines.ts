@@ -5,9 +5,10 @@ import type { Place, Stored } from '../place.ts';
 import { RestoreGraph } from '../restore-planner.ts';
 import { lastPiece, linesIn, readStates } from './line.ts';
 import { isPruned, revisionOf } from './reach.ts';
+import type { LineState } from './line-state.ts';
 import { readWhole } from './past.ts';
 import { parsePiece } from './piece.ts';
-import { missingEnd } from './shortfall.ts';
+import { missingEnd, stallText } from './shortfall.ts';
 
 export interface LineCheck {
   readonly isSound: boolean;
@@ -30,6 +31,23 @@ export function loneChanges(files: readonly Stored[], entries: readonly Entry[])
 }
 
 /**
+ * Whether a stalled chain no longer matters: its cluster was backed up later, or the backups of
+ * another cluster began only afterwards, as after a restore.
+ */
+function isSuperseded(
+  line: string,
+  { clusterId, timeMs }: LineState,
+  states: ReadonlyMap<string, LineState>,
+  entries: readonly Entry[],
+): boolean {
+  const older = new Set(entries.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
+  return (
+    [...states].some(([id, state]) => id !== line && state.clusterId === clusterId && state.timeMs > timeMs) ||
+    entries.some((e) => e.line !== line && e.timeMs > timeMs && (e.clusterId === clusterId || !older.has(e.clusterId)))
+  );
+}
+
+/**
  * Returns a line of text for each line that has a base. Treats files that disappear while it reads
  * as removed by `--keep`.
  */
@@ -38,7 +56,10 @@ export async function* checkLines(place: Place, files: readonly Stored[], entrie
   const states = await readStates(place, files);
   for (const chain of graph.chains) {
     const { bases, segments: pieces } = chain;
-    const missing = await missingEnd(place, files, chain.id, states.get(chain.id));
+    const state = states.get(chain.id);
+    const stall = state && stallText(state);
+    if (state !== undefined && stall !== undefined) yield { isSound: isSuperseded(chain.id, state, states, entries), text: stall };
+    const missing = await missingEnd(place, files, chain.id, state);
     // A copy of a place to which a run writes always lacks some, and can be restored nevertheless.
     if (missing !== undefined) yield { isSound: true, text: missing };
     const windows = graph.windows(chain);

@@ -11,6 +11,10 @@ export interface Compaction {
   readonly revision: number;
 }
 
+/** The compaction revision that applies to a restore of this revision; 0 if the compaction was noticed later. */
+export const compactedAt = (compaction: Compaction | undefined, revision: number): number =>
+  compaction !== undefined && compaction.revision <= revision ? compaction.compacted : 0;
+
 /**
  * Takes one read of a single key, and after a compaction a binary search with such reads.
  * @param known  the last known compaction revision, at least 1

@@ -1,6 +1,7 @@
 /** The state of a store at a revision, made of a base and the changes after it. */
 import type { BucketName, Row, RowScan } from '../../../store/backend.ts';
 import type { StoreContent } from '../../../store/bbolt/bolt-store.ts';
+import { AlarmMember, AlarmType } from '../../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../../api/gen/leasepb.ts';
 import type { DiskFile } from '../../../base/disk.ts';
 import { keyValueFields } from '../../../store/revlog/format.ts';
@@ -8,13 +9,14 @@ import { BackupError } from '../backup-error.ts';
 import type { KeyRing } from '../key-ring.ts';
 import type { Place } from '../place.ts';
 import { markSeconds } from '../proof.ts';
+import { compactedAt } from './compactions.ts';
 import { openPiece, parsePiece, type PieceName, type StoredPiece, unpacked } from './piece.ts';
 import { type LateRecord, type PieceRecord, recordsIn, RecordType, type RevisionRecord } from './records.ts';
 import type { Scratch } from './scratch.ts';
 import { wholeFile } from './scratch.ts';
 
 /** TTL for leases whose real TTL is unknown. */
-const lostLeaseSeconds = 60;
+export const lostLeaseSeconds = 60;
 
 /**
  * The recorded time of a change is that of its arrival. It counts as the time of the change, unless
@@ -107,6 +109,10 @@ export class Changes {
   readonly leases: ReadonlyMap<bigint, number>;
   /** Leases of changed keys whose TTLs are not in the changes. They may be in the base. */
   readonly untimed: ReadonlySet<bigint>;
+  /** Up to this revision, the cluster was compacted at the chosen moment; 0 if no compaction was recorded. */
+  readonly compacted: number;
+  /** A key was written after the base, so the cluster had space. */
+  readonly hasPut: boolean;
   /** The chosen moment is before the base, so the base's newest rows are left out. */
   readonly isBeforeBase: boolean;
   readonly late: readonly LateChanges[];
@@ -114,7 +120,10 @@ export class Changes {
   readonly inexact: ReadonlySet<string>;
 
   private constructor(
-    o: Pick<Changes, 'revision' | 'timeMs' | 'next' | 'doubtfulFrom' | 'leases' | 'untimed' | 'isBeforeBase' | 'late' | 'inexact'> & {
+    o: Pick<
+      Changes,
+      'revision' | 'timeMs' | 'next' | 'doubtfulFrom' | 'leases' | 'untimed' | 'compacted' | 'hasPut' | 'isBeforeBase' | 'late' | 'inexact'
+    > & {
       after: number;
       files: readonly DiskFile[];
       unfollowed: readonly Unfollowed[];
@@ -129,6 +138,8 @@ export class Changes {
     this.doubtfulFrom = o.doubtfulFrom;
     this.leases = o.leases;
     this.untimed = o.untimed;
+    this.compacted = o.compacted;
+    this.hasPut = o.hasPut;
     this.isBeforeBase = o.isBeforeBase;
     this.late = o.late;
     this.inexact = o.inexact;
@@ -193,9 +204,10 @@ export class Changes {
       }
     }
     const revision = found?.main ?? after;
-    const leases = leasesAt(files, after, revision);
-    for (const { name } of further) {
-      if (leases.untimed.size === 0) break;
+    const leases = readSideRecords(files, after, revision);
+    for (const [i, { name }] of further.entries()) {
+      // The next piece may begin with a compaction that was made before its first change.
+      if (i > 0 && leases.untimed.size === 0) break;
       const file = await soundPiece(place, name)
         .then((piece) => openPiece(piece, name, keys, scratch))
         .catch((error: unknown) => {
@@ -203,7 +215,7 @@ export class Changes {
           if (error instanceof BackupError) return undefined;
           throw error;
         });
-      if (file !== undefined) addLater(leases, file);
+      if (file !== undefined) addLater(leases, file, revision);
     }
     const doubtfulFrom = atMs === Infinity ? undefined : (passed ?? untimed);
     return new Changes({
@@ -274,40 +286,49 @@ export async function readWhole(place: Place, name: string): Promise<Buffer> {
 }
 
 /** See `Changes`. */
-interface LeasesFound {
+interface SideRecords {
   readonly leases: Map<bigint, number>;
   readonly untimed: Set<bigint>;
+  compacted: number;
+  readonly hasPut: boolean;
 }
 
-/** Adds TTLs that were recorded after the chosen moment. */
-function addLater({ leases, untimed }: LeasesFound, file: DiskFile): void {
+/** Adds TTLs and compactions that were recorded after the chosen moment. */
+function addLater(found: SideRecords, file: DiskFile, revision: number): void {
+  const { leases, untimed } = found;
   for (const record of recordsIn(unpacked(file), file.path))
-    if (record.type === RecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id)) leases.set(record.id, record.ttlSeconds);
+    if (record.type === RecordType.compaction) found.compacted = Math.max(found.compacted, compactedAt(record, revision));
+    else if (record.type === RecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id))
+      leases.set(record.id, record.ttlSeconds);
 }
 
 /** The TTL of a lease may be recorded after the lease's keys, since it was requested only then. */
-function leasesAt(files: readonly DiskFile[], after: number, revision: number): LeasesFound {
+function readSideRecords(files: readonly DiskFile[], after: number, revision: number): SideRecords {
   const leases = new Map<bigint, number>();
   const used = new Set<bigint>();
   let isLater = false;
+  let compacted = 0;
   for (const file of files)
     for (const record of recordsIn(unpacked(file), file.path) as Iterable<PieceRecord>) {
       if (record.type === RecordType.revision) {
         isLater = record.main > revision;
         if (!isLater && record.main > after)
           for (const { tombstone, value } of record.rows) if (!tombstone) used.add(keyValueFields(value).lease);
-      } else if (record.type === RecordType.lease && (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id))))
+      } else if (record.type === RecordType.compaction) compacted = Math.max(compacted, compactedAt(record, revision));
+      else if (record.type === RecordType.lease && (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id))))
         leases.set(record.id, record.ttlSeconds);
     }
+  const hasPut = used.size > 0;
   used.delete(0n);
   for (const id of leases.keys()) used.delete(id);
-  return { leases, untimed: used };
+  return { leases, untimed: used, compacted, hasPut };
 }
 
 /** The base with its changes, readable like any other store. */
 export class PastStore implements StoreContent {
   readonly #base: StoreContent;
   readonly #changes: Changes;
+  #leases: StoredLeases | undefined;
 
   constructor(base: StoreContent, changes: Changes) {
     this.#base = base;
@@ -336,14 +357,18 @@ export class PastStore implements StoreContent {
     };
   }
 
-  /**
-   * Returns leases that keys refer to, but whose TTL nobody knows. Either the cluster was lost
-   * before it could be asked, or the base is from a later moment and the leases had ended by then.
-   * Without these leases, their keys would never be deleted.
-   */
-  *#lostLeases(known: ReadonlyMap<string, unknown>, used: ReadonlySet<bigint>): Generator<[bigint, number], void> {
-    for (const lease of [...this.#changes.untimed, ...used])
-      if (!known.has(leaseKey(lease).toString('hex'))) yield [lease, lostLeaseSeconds];
+  /** The number of keys whose lease gets `lostLeaseSeconds`. */
+  countGuessedKeys(): number {
+    const { guessed } = this.#readLeases();
+    if (guessed.size === 0) return 0;
+    const keys = new Set<string>();
+    const rows = this.rows();
+    for (let row = rows.next(); row !== undefined; row = rows.next()) {
+      const { key, lease } = keyValueFields(row.value);
+      keys[guessed.has(lease) ? 'add' : 'delete'](Buffer.from(key).toString('latin1'));
+    }
+    rows.close();
+    return keys.size;
   }
 
   /** Leases of all rows. */
@@ -361,23 +386,39 @@ export class PastStore implements StoreContent {
   }
 
   *walk(bucket: BucketName): Generator<[Uint8Array, Uint8Array], void> {
-    if (bucket !== 'lease') return yield* this.#base.walk(bucket);
-    const leases = new Map<string, [Uint8Array, Uint8Array]>();
-    const { isBeforeBase } = this.#changes;
+    if (bucket === 'lease') return yield* this.#readLeases().entries;
+    // A cluster with the alarm NOSPACE refuses puts, so a later put shows that it was disarmed.
+    for (const entry of this.#base.walk(bucket))
+      if (bucket !== 'alarm' || !this.#changes.hasPut || AlarmMember.decode(entry[0]).alarm !== AlarmType.NOSPACE) yield entry;
+  }
+
+  /**
+   * `guessed`: keys refer to these leases, but nobody knows their TTLs. Either they expired, or the
+   * cluster was lost, before it could be asked; or the base is from a later moment and they had
+   * ended by then. Without these leases, their keys would never be deleted.
+   */
+  #readLeases(): StoredLeases {
+    if (this.#leases !== undefined) return this.#leases;
+    const leases = new Map<bigint, [Uint8Array, Uint8Array]>();
+    const { isBeforeBase, untimed } = this.#changes;
     const used = isBeforeBase ? this.#usedLeases() : new Set<bigint>();
-    for (const [key, value] of this.#base.walk(bucket)) {
+    for (const [key, value] of this.#base.walk('lease')) {
       const { ID, TTL } = Lease.decode(value);
       // The mark of a backup proves that a store has everything written before it (`proof.ts`).
       // This is not true for an earlier state, so leave the mark out.
-      if (!isBeforeBase || TTL !== markSeconds || used.has(ID)) leases.set(Buffer.from(key).toString('hex'), [key, value]);
+      if (!isBeforeBase || TTL !== markSeconds || used.has(ID)) leases.set(ID, [key, value]);
     }
-    for (const [id, ttl] of [...this.#lostLeases(leases, used), ...this.#changes.leases]) {
-      const key = leaseKey(id);
-      if (ttl === 0) leases.delete(key.toString('hex'));
-      else leases.set(key.toString('hex'), [key, Lease.encode({ ID: id, TTL: ttl })]);
-    }
-    for (const name of [...leases.keys()].sort()) yield leases.get(name) as [Uint8Array, Uint8Array];
+    const guessed = new Set([...untimed, ...used].filter((id) => !leases.has(id)));
+    for (const [id, ttl] of [...[...guessed].map((id) => [id, lostLeaseSeconds] as const), ...this.#changes.leases])
+      if (ttl === 0) leases.delete(id);
+      else leases.set(id, [leaseKey(id), Lease.encode({ ID: id, TTL: ttl })]);
+    return (this.#leases = { entries: [...leases.values()].sort(([a], [b]) => Buffer.compare(a, b)), guessed });
   }
+}
+
+interface StoredLeases {
+  readonly entries: readonly [Uint8Array, Uint8Array][];
+  readonly guessed: ReadonlySet<bigint>;
 }
 
 function leaseKey(id: bigint): Buffer {

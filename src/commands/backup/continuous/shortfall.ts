@@ -54,3 +54,8 @@ export async function missingEnd(
   if (last >= revision) return undefined;
   return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${place.name}: it was not copied completely, or somebody removed them`;
 }
+
+/** Says since when and why a continuous backup gets no changes. Undefined if it does. */
+export function stallText({ fault, timeMs, revision }: LineState): string | undefined {
+  return fault && `the continuous backup has had no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`;
+}

@@ -16,7 +16,11 @@ const key = `--encryption-key-file=${at('key')}`;
 let desk: Desk;
 let first: Entry;
 let further: Entry;
-const restore = (...words: string[]): Promise<RanBytes> => desk.run(['backup', 'restore', `--from=${backups}`, ...words]);
+/** Without the advice on size and revisions, which `new-cluster.test.ts` covers. */
+async function restore(...words: string[]): Promise<RanBytes> {
+  const ran = await desk.run(['backup', 'restore', `--from=${backups}`, ...words]);
+  return { ...ran, stderr: ran.stderr.replace(/^(the restored store has|.*restart those clients).*\n/gm, '') };
+}
 const made = async (...words: string[]): Promise<Entry> =>
   JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json', ...words])) as Entry;
 
@@ -148,19 +152,21 @@ it('says that a backup comes from a corrupt member, and names one that does not'
 const peer = 'http://127.0.0.1:1';
 
 it('lets no member of another backup, nor one that still runs from before, into the new cluster', async () => {
-  const into = vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({ dataDir: 'm.etcd', revision: 9, alarms: [] } as never);
+  const into = vi
+    .spyOn(offline, 'restoreSnapshot')
+    .mockResolvedValue({ dataDir: 'm.etcd', revision: 9, sizeBytes: 1, alarms: [] } as never);
   const cluster = [`--initial-cluster=default=${peer},n=http://127.0.0.1:2`, `--initial-advertise-peer-urls=${peer}`];
   const token = async (...words: string[]): Promise<unknown> => {
     const { code, stderr } = await restore(key, '--allow-unencrypted', ...words);
     const given = into.mock.lastCall?.[1].initialClusterToken ?? '';
-    return [code, given, stderr.includes(`: --backup=`) && stderr.endsWith(`, also --initial-cluster-token=${given}\n`)];
+    return [code, given, stderr.includes(` --backup=`) && stderr.includes(` --initial-cluster-token=${given}`)];
   };
   expect(await token(...cluster, `--backup=${first.name}`)).toEqual([0, first.name, true]);
   expect(await token(...cluster, `--backup=${further.name}`)).toEqual([0, further.name, true]);
   // Other revisions are other data.
   const bumped = ['--bump-revision=5', '--mark-compacted'];
   expect(await token(...cluster, ...bumped, `--backup=${first.name}`)).toEqual([0, `${first.name}+5`, true]);
-  expect(await token(...cluster, '--initial-cluster-token=own')).toEqual([0, 'own', false]);
+  expect(await token(...cluster, '--initial-cluster-token=own')).toEqual([0, 'own', true]);
   expect(await token()).toEqual([0, 'etcd-cluster', false]);
 });
 
@@ -190,13 +196,15 @@ it('fetch leaves a whole file when two write to it', async () => {
 });
 
 it('says that the new cluster takes no writes as long as it has the alarm of the former one', async () => {
-  vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({ dataDir: 'm.etcd', revision: 9, alarms: [1, 2] } as never);
+  vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({ dataDir: 'm.etcd', revision: 9, sizeBytes: 1, alarms: [1, 2] } as never);
   expect((await restore(key)).stderr).toMatch(/alarm NOSPACE and CORRUPT: the new cluster takes no writes until `tsetcd alarm disarm`\n$/);
 });
 
 it('hands on what the new member is to be, and checks the backup before', async () => {
   const check = vi.spyOn(offline, 'checkSnapshot');
-  const into = vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({ dataDir: 'm.etcd', revision: 9, alarms: [] } as never);
+  const into = vi
+    .spyOn(offline, 'restoreSnapshot')
+    .mockResolvedValue({ dataDir: 'm.etcd', revision: 9, sizeBytes: 1, alarms: [] } as never);
   const words = [
     '--name=m',
     '--bump-revision=5',

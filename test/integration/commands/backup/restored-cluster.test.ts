@@ -1,0 +1,155 @@
+// A restore gives a cluster that works: no larger than the lost one, the same on all members, and with warnings for what it cannot know.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, expect, it } from 'vitest';
+import { KV, Lease } from '../../../../src/api/gen/methods.ts';
+import { runContinuous } from '../../../../src/commands/backup/continuous/continuous.ts';
+import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
+import { openStore } from '../../../../src/server/offline/store.ts';
+import { realTool } from '../../../../src/commands/util/offline.ts';
+import { Desk, type RanBytes } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/member.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import type { Invocation } from '../../../../src/commands/cli/invocation.ts';
+import { until } from '../../../support/wait.mjs';
+
+const place = scratch();
+const at = (name: string): string => join(place.dir, name);
+const backups = at('backups');
+let desk: Desk;
+let base: Entry;
+/** Revisions: of the last write before the compaction, and of the very last one. */
+let [compacted, last] = [0, 0];
+const restore = (dir: string, ...words: string[]): Promise<RanBytes> =>
+  desk.run(['backup', 'restore', `--from=${backups}`, `--data-dir=${at(dir)}`, ...words]);
+
+/** The revisions of the rows in a data directory or a snapshot file. */
+async function revisionsIn(path: string): Promise<number[]> {
+  const store = await openStore(realTool(0), path);
+  const found: number[] = [];
+  const rows = store.rows();
+  for (let row = rows.next(); row !== undefined; row = rows.next()) found.push(row.main);
+  rows.close();
+  store.close();
+  return found;
+}
+
+/** Changes a JSON file of the backups while `work` runs. */
+async function withEdited(ending: string, fields: object, work: () => Promise<void>): Promise<void> {
+  const file = join(backups, readdirSync(backups).find((name) => name.endsWith(ending)) ?? '');
+  const text = readFileSync(file, 'utf8');
+  writeFileSync(file, JSON.stringify({ ...(JSON.parse(text) as object), ...fields }));
+  await work().finally(() => writeFileSync(file, text));
+}
+
+beforeAll(async () => {
+  desk = await Desk.open();
+  const { client, endpoints } = desk.member;
+  await client.put('k', 'first');
+  const flags = {
+    has: () => false,
+    given: () => false,
+    bool: (name: string) => name === 'insecure-transport',
+    int: () => 0,
+    duration: () => 0,
+    string: (name: string) => (name === 'to' ? backups : ''),
+    strings: (name: string) => (name === 'endpoints' ? endpoints : []),
+  };
+  const inv = { flags, program: { env: {} }, client: async () => client, commandTimeoutMs: 30_000 } as unknown as Invocation;
+  const stop = new AbortController();
+  const running = runContinuous(inv, {
+    clock: new RealClock(),
+    key: undefined,
+    stop: stop.signal,
+    everyMs: 3_600_000,
+    tell: (error) => expect.unreachable(String(error)),
+    makeBase: async (chain) => {
+      const made = JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Entry;
+      const line = await chain.idAt(made.revision);
+      const file = join(backups, made.name.replace(/db$/, 'json'));
+      writeFileSync(file, JSON.stringify({ ...(JSON.parse(readFileSync(file, 'utf8')) as object), line, sum: undefined }));
+      return (base = made);
+    },
+  });
+  await until('a base', () => base !== undefined);
+  await client.put('gone', 'x');
+  await client.delete('gone');
+  for (let i = 0; i < 3; i++) compacted = (await client.put('k', String(i))).header.revision;
+  await until('the changes to be stored', () => readdirSync(backups).some((name) => name.endsWith(`-${compacted}.changes`)));
+  await client.call(KV.compact, { revision: compacted });
+  last = (await client.put('k', 'last')).header.revision;
+  stop.abort();
+  expect(await running).toBe(true);
+}, 120_000);
+
+it('leaves out the history that was compacted at the chosen moment, unless it is asked for', async () => {
+  const all = [2, 3, 4, 5, 6, 7, 8];
+  for (const [i, [words, rows]] of (
+    [
+      [[], [compacted, last]],
+      [['--compact-revision=0'], all],
+      [[`--revision=${compacted - 1}`], all.slice(0, -2)],
+      [['--compact-revision=4'], all.slice(0, 1).concat(all.slice(2))],
+      [
+        ['--bump-revision=100', '--mark-compacted'],
+        [last, last + 100],
+      ],
+    ] as const
+  ).entries()) {
+    expect((await restore(`rows${i}`, ...words)).code).toBe(0);
+    expect(await revisionsIn(at(`rows${i}`)), words.join(' ')).toEqual(rows);
+  }
+  await desk.run(['backup', 'fetch', at('fetched.db'), `--from=${backups}`]);
+  expect(await revisionsIn(at('fetched.db'))).toEqual([compacted, last]);
+  expect((await restore('beyond', `--compact-revision=${last + 1}`)).code).toBe(128);
+});
+
+it('prints a command for each other member that gives the same state, and refuses one that would not', async () => {
+  const cluster = ['--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3', '--initial-cluster-token=own'];
+  const own = ['--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:1', ...cluster];
+  const commands = (await restore('a', ...own)).stderr.match(/(?<=^ +tsetcd ).*/gm) ?? [];
+  for (const command of commands) expect((await desk.run(command.split(' '))).code).toBe(0);
+  for (const name of ['a', 'b', 'c']) expect(await revisionsIn(at(name))).toEqual([compacted, last]);
+  expect((await restore('older', ...own, `--backup=${base.name}`)).code).toBe(128);
+});
+
+it('names --bump-revision when clients have seen later revisions, until the bump passes them', async () => {
+  const earlier = `--revision=${last - 3}`;
+  const advises = async (dir: string, ...words: string[]): Promise<boolean> =>
+    (await restore(dir, ...words)).stderr.includes('--bump-revision');
+  expect(await advises('earlier', earlier)).toBe(true);
+  expect(await advises('too-little', earlier, '--bump-revision=1', '--mark-compacted')).toBe(true);
+  expect(await advises('bumped', earlier, '--bump-revision=100', '--mark-compacted')).toBe(false);
+  expect(await advises('newest')).toBe(false);
+});
+
+it('warns when the store does not fit into the quota of the former cluster', async () => {
+  expect(base.quotaBytes).toBeGreaterThan(0);
+  expect((await restore('fits')).stderr).not.toContain('--quota-backend-bytes');
+  await withEdited('.json', { quotaBytes: 1000 }, async () => expect((await restore('large')).stderr).toContain('--quota-backend-bytes'));
+});
+
+it('reports a continuous backup that has stopped getting changes, and verify fails', async () => {
+  const fault = 'user name is empty';
+  await withEdited('.line', { fault }, async () => {
+    expect(await restore('stalled')).toMatchObject({ code: 0, stderr: expect.stringContaining(fault) as string });
+    expect(await desk.run(['backup', 'verify', `--from=${backups}`])).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining(fault) as string,
+    });
+  });
+});
+
+it('counts the keys whose TTL it has to guess, and names the full backup that a differential one needs', async () => {
+  const { client } = desk.member;
+  const other = `--from=${at('other')}`;
+  const run = ['backup', 'run', `--to=${at('other')}`, '--whole-every=24h'];
+  await client.call(Lease.leaseGrant, { ID: 9n, TTL: 86_400 });
+  const { header } = await client.call(KV.put, { key: Buffer.from('leased'), lease: 9n });
+  await client.call(Lease.leaseRevoke, { ID: 9n });
+  const [full = ''] = (await desk.run(run)).stdout.split(',');
+  const restored = await desk.run(['backup', 'restore', other, `--data-dir=${at('guessed')}`, `--revision=${header?.revision}`]);
+  expect(restored.stderr).toMatch(/lease.* 1 key\b/);
+  await desk.ok(run);
+  expect((await desk.run(['backup', 'list', other])).stderr).toContain(full);
+});
