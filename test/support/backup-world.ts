@@ -1,7 +1,8 @@
 /**
  * Simulates clusters, machines and places for backups, with random events from a seed. Checks them
  * against a simple model of what must be restorable: if a state of a store was backed up to a
- * place, the place keeps that backup, or one of a later state of the same history, forever.
+ * place, the place keeps that backup, or one of a later state of the same history, forever. The real
+ * recorder writes the changes, and each restore is started as a real member and written to.
  */
 import { entryOf, partOf, type Entry } from '../../src/commands/backup/catalogue.ts';
 import * as backups from '../../src/commands/backup/backups.ts';
@@ -9,15 +10,24 @@ import type { BackupFile } from '../../src/commands/backup/difference/backup-fil
 import { Difference, differenceHead } from '../../src/commands/backup/difference/difference.ts';
 import { KeptRows } from '../../src/commands/backup/difference/kept-rows.ts';
 import { linesIn, piecesBehind } from '../../src/commands/backup/continuous/line.ts';
-import { lineFile, type LineState } from '../../src/commands/backup/continuous/line-state.ts';
-import { pieceName } from '../../src/commands/backup/continuous/piece.ts';
+import { compactStore } from '../../src/commands/backup/compacted-store.ts';
+import { ChangesBroken, changesFrom } from '../../src/commands/backup/continuous/moment.ts';
+import { PastStore } from '../../src/commands/backup/continuous/past.ts';
+import { parsePieceName } from '../../src/commands/backup/continuous/piece.ts';
+import { Scratch } from '../../src/commands/backup/continuous/scratch.ts';
+import type { BaseOptions } from '../../src/commands/backup/make.ts';
+import { planRestore, RestoreGraph, type RestorePlan } from '../../src/commands/backup/restore-planner.ts';
+import { RealDisk } from '../../src/host/real-disk.ts';
 import { prune } from '../../src/commands/backup/prune.ts';
 import type { Tracer } from '../../src/commands/backup/trace.ts';
+import { CommandError } from '../../src/commands/process/exit.ts';
 import type { DiskFile } from '../../src/base/disk.ts';
 import { Killed, MemoryPlace } from './backup-place.ts';
+import { ModelRecorder } from './backup-recorder.ts';
 import { fileOf } from './bytes-file.ts';
 import { ModelStore } from './model-store.ts';
 import { random } from './random.ts';
+import { startAndWrite } from './restored-member.ts';
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
@@ -47,15 +57,6 @@ function contains(later: State, of: State): boolean {
   return false;
 }
 
-/** A continuous backup of one cluster to one place. */
-interface Line {
-  readonly id: string;
-  readonly branch: Branch;
-  readonly bases: string[];
-  /** The revision up to which the place has its changes. */
-  last: number;
-}
-
 const hasLasting = ({ store }: State): boolean => {
   const newest = new Map(store.rows.map((row) => [row.key, row]));
   return [...newest.values()].some((row) => !row.tombstone && !row.leased);
@@ -67,6 +68,8 @@ export interface Faults {
   readonly functions?: Partial<Pick<typeof backups, 'lineNeeds' | 'notKept' | 'readCatalogue' | 'removable'>>;
   /** Whether a run may remove the backup that it has just made. */
   readonly madeMayGo?: boolean;
+  /** Whether restores are left out, since the bug shows without them. */
+  readonly skipsRestores?: boolean;
   /** Called before each run. */
   readonly clear?: (place: MemoryPlace, nowMs: number) => void;
 }
@@ -101,19 +104,25 @@ export class BackupWorld {
   readonly #clusters = [new Cluster('c1'), new Cluster('c2')];
   readonly #places = ['a', 'b'].map((name) => new MemoryPlace(name, () => this.#nowMs));
   readonly #states: State[] = [];
-  readonly #lines = new Map<string, Line>();
+  readonly #pace: number;
   /** The line of each whole backup that has one, and the state at the end of each file of changes. */
   readonly #lineOf = new Map<string, string>();
   readonly #endOf = new Map<string, State>();
   /** The states that must be restorable from each place. */
   readonly #due = new Map(this.#places.map((place) => [place, [] as State[]]));
   readonly log: string[] = [];
-  readonly counts = { runs: 0, removed: 0, continued: 0 };
+  readonly counts = { runs: 0, removed: 0, continued: 0, segments: 0, rotations: 0, restores: 0, replays: 0 };
 
-  constructor(seed: number, faults: Faults = {}) {
+  /** @param pace  how much longer than usual a step takes */
+  constructor(seed: number, faults: Faults = {}, pace = 1) {
+    this.#pace = pace;
     this.#random = random(seed);
     this.#faults = faults;
     this.#backups = { ...backups, ...faults.functions };
+  }
+
+  get days(): number {
+    return (this.#nowMs - Date.UTC(2026, 0, 1)) / (24 * hourMs);
   }
 
   #below(n: number): number {
@@ -125,9 +134,10 @@ export class BackupWorld {
   }
 
   async step(): Promise<void> {
-    this.#nowMs += this.#one([60_000, hourMs, hourMs, 6 * hourMs, 24 * hourMs]) * this.#random();
+    this.#nowMs += this.#one([60_000, hourMs, hourMs, 6 * hourMs, 24 * hourMs]) * this.#random() * this.#pace;
     const what = this.#below(100);
-    if (what < 35) this.#use(this.#one(this.#clusters));
+    if (what < 40) this.#use(this.#one(this.#clusters));
+    else if (what < 42) await this.#restore(this.#one(this.#places), this.#one(this.#clusters));
     else if (what < 50) await this.#follow(this.#one(this.#places), this.#one(this.#clusters));
     else if (what < 75) await this.#run(this.#one(this.#places), this.#one(this.#clusters));
     else if (what < 80) await this.#prune(this.#one(this.#places));
@@ -150,7 +160,7 @@ export class BackupWorld {
    * Makes writes like those of real programs: some keys stay, some change all the time, some are
    * locks.
    */
-  #use(cluster: Cluster): void {
+  #use(cluster: Cluster, written = (): void => undefined): void {
     const { store } = cluster;
     if (this.#below(4) === 0) cluster.behind = cluster.state();
     for (let n = this.#below(40); n >= 0; n--) {
@@ -163,6 +173,7 @@ export class BackupWorld {
       else if (what === 17 && this.#below(3) === 0) store.compact();
       else if (what === 18 && this.#below(5) === 0) store.elect();
       else store.idle();
+      written();
     }
   }
 
@@ -236,40 +247,88 @@ export class BackupWorld {
     }
   }
 
-  /**
-   * Writes the changes since the last time. If the cluster was set back or compacted in between,
-   * another line begins, with a backup of its own.
-   */
+  /** Runs the recorder for a while, through writes, accidents, outages and new credentials. Then stops or kills it. */
   async #follow(place: MemoryPlace, cluster: Cluster): Promise<void> {
-    const key = `${place.name} ${cluster.id}`;
-    let line = this.#lines.get(key);
-    const isNew = line === undefined || line.branch !== cluster.branch || cluster.store.compacted > line.last;
-    if (line === undefined || isNew) {
-      const id = this.#below(2 ** 32)
-        .toString(16)
-        .padStart(8, '0');
-      this.#lines.set(key, (line = { id, branch: cluster.branch, bases: [], last: cluster.store.revision }));
-    }
-    if (isNew || line.bases.length === 0 || this.#below(3) === 0) await this.#run(place, cluster, line);
-    const state = cluster.state();
-    if (this.#below(3) === 0) place.changesLeft = this.#below(3);
-    try {
-      const to = state.store.revision;
-      if (to > line.last) {
-        const name = pieceName({ line: line.id, from: line.last + 1, to, timeMs: this.#nowMs + this.#one(this.#clocksMs) });
-        this.#endOf.set(name, state);
-        place.put(name, Buffer.from('changes'));
-        line.last = to;
+    const delivered = new Map<number, State>();
+    const recorder = new ModelRecorder({
+      place,
+      cluster,
+      wallMs: Math.floor(this.#nowMs + this.#one(this.#clocksMs)),
+      makeBase: (chain) => this.#run(place, cluster, chain),
+      delivered: (revision) =>
+        delivered.set(revision, { branch: cluster.branch, store: Object.assign(cluster.store.copy(), { revision }) }),
+      written: (name) => {
+        const state = delivered.get(parsePieceName(name)?.to ?? 0);
+        if (state === undefined) return;
         this.log.push(`${place.name}: ${name}`);
+        this.counts.segments++;
+        this.#endOf.set(name, state);
         if (this.#endsIn(place).includes(state)) this.#mustHave(place, state);
+      },
+      log: (line) => this.log.push(`  recorder: ${line}`),
+    });
+    await recorder.pass(1);
+    for (let n = this.#below(6); n >= 0; n--) {
+      const what = this.#below(10);
+      if (what < 6) this.#use(cluster, () => recorder.deliver());
+      else if (what < 7) recorder.disconnect();
+      else if (what < 9) {
+        const ms = Math.floor(this.#random() * 24 * hourMs * this.#pace);
+        this.#nowMs += ms;
+        this.counts.rotations++;
+        recorder.rotateCredentials(ms, this.#below(8), this.#below(8));
+      } else if (this.#below(3) === 0) {
+        recorder.disconnect();
+        this.#accident(cluster);
       }
-      const note = { format: 1 as const, clusterId: cluster.id, host: 'h', revision: to, timeMs: this.#nowMs, tail: [], idle: 0 };
-      place.put(lineFile(line.id), Buffer.from(JSON.stringify({ ...note, bases: line.bases } satisfies LineState)));
-    } catch (error) {
-      // The changes come with the next file.
-      if (!(error instanceof Killed) && (error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+      await recorder.pass(1 + this.#below(5));
     }
-    place.changesLeft = Infinity;
+    if (place.full || this.#below(3) === 0) return recorder.kill();
+    // Whatever has happened, it recovers by itself, and then stops without a loss.
+    if (!(await recorder.recoverAndStop())) throw new Lost(`the recorder of ${cluster.id} did not recover`);
+    this.#mustHave(place, cluster.state());
+  }
+
+  /** Restores the newest state, or an earlier time or revision, and compares a member's keys with those of the model. */
+  async #restore(place: MemoryPlace, { id: clusterId }: Cluster): Promise<void> {
+    if (this.#faults.skipsRestores === true) return;
+    const files = await place.list();
+    const graph = new RestoreGraph((await backups.readCatalogue(place, files)).entries, files);
+    const own = graph.entries.filter((e) => e.clusterId === clusterId);
+    if (own.length === 0) return;
+    const path = graph.pathFrom(this.#one(own));
+    const revision = Math.max(1, path.base.revision, path.revision - this.#below(20));
+    const moment = this.#one([{}, { atMs: path.timeMs }, { revision }, { revision }]);
+    let plan: RestorePlan;
+    try {
+      [plan] = planRestore(graph, { ...moment, clusterId }, place.name);
+    } catch (error) {
+      // Histories that alternate are refused, and the user names a backup.
+      if (!String(error).includes('several clusters')) throw error;
+      return;
+    }
+    const { base } = plan;
+    const keys = await backups.KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+    const scratch = new Scratch(new RealDisk());
+    try {
+      const options = { place, files, keys, scratch };
+      const changes = await changesFrom(base, { ...options, moment }).catch((error: unknown) => {
+        if (!(error instanceof ChangesBroken)) throw error;
+        return changesFrom(base, { ...options, moment: { revision: error.reached } });
+      });
+      this.log.push(`${place.name}: restore ${base.name} to revision ${changes.revision}`);
+      const { store } = this.#states[numberIn(place.files.get(base.name)?.bytes ?? new Uint8Array())] as State;
+      const isReplay = changes.revision > store.revision;
+      const last = piecesBehind(linesIn(files).get(base.line ?? '') ?? [], store.revision).find(({ to }) => to >= changes.revision);
+      const expected = (isReplay ? (this.#endOf.get(last?.name ?? '') as State).store : store).keysAt(changes.revision);
+      const found = await startAndWrite(compactStore(new PastStore(store.content(), changes), changes.compacted));
+      if (found.revision !== changes.revision || found.keys.join() !== expected.join())
+        throw new Lost(`revision ${changes.revision} was restored as ${found.revision} with ${found.keys.join()}, not ${expected.join()}`);
+      this.counts.restores++;
+      if (isReplay) this.counts.replays++;
+    } finally {
+      scratch.close();
+    }
   }
 
   /** The last states to which changes lead from whole backups. */
@@ -287,7 +346,12 @@ export class BackupWorld {
    * @param line  that the backup is of
    * @param everyMs  how old a whole backup may be that this one continues
    */
-  async #run(place: MemoryPlace, cluster: Cluster, line?: Line, everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs])): Promise<void> {
+  async #run(
+    place: MemoryPlace,
+    cluster: Cluster,
+    line?: BaseOptions,
+    everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs]),
+  ): Promise<Entry | undefined> {
     // A member that lags behind gives no backup from which the changes lead on.
     const state = line === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
     const number = this.#states.push(state) - 1;
@@ -306,7 +370,7 @@ export class BackupWorld {
           key: undefined,
           timeMs,
           silenceMs,
-          line: line && { lostLines: new Set(), idAt: async () => line.id },
+          line,
           wholeEveryMs: everyMs,
           take: async (write, _restart, mark, wholeOf) => {
             const since = await wholeOf(cluster.id);
@@ -325,8 +389,7 @@ export class BackupWorld {
         });
       made = entry;
       if (entry.since !== undefined) this.#checkContinued(place, state, entry);
-      line?.bases.push(entry.name);
-      if (line !== undefined) this.#lineOf.set(entry.name, line.id);
+      if (entry.line !== undefined) this.#lineOf.set(entry.name, entry.line);
       for (const lease of marksServed) cluster.store.revoke(lease);
       if (rules.length > 0) await this.#clear(place, rules, cluster.id, this.#faults.madeMayGo === true ? undefined : entry);
       this.counts.runs++;
@@ -335,7 +398,7 @@ export class BackupWorld {
     } catch (error) {
       if (error instanceof Lost) throw error;
       if (error instanceof backups.NotContinued) return this.#run(place, cluster, line, 0);
-      how = error instanceof Killed ? 'killed' : backups.placeErrorText(error);
+      how = error instanceof Killed || error instanceof CommandError ? error.message : backups.placeErrorText(error);
     }
     place.changesLeft = Infinity;
     this.log.push(
@@ -343,6 +406,7 @@ export class BackupWorld {
     );
     // A run that was killed while it removed old backups has already made its own.
     if (made !== undefined) this.#mustHave(place, state);
+    return made;
   }
 
   /** A difference is of use only if the store has everything that the whole backup had. */
@@ -447,8 +511,9 @@ export class BackupWorld {
       const there = [...place.files].flatMap(([name, { bytes }]) =>
         name.endsWith('.db') && isRestorable(place, bytes) ? [this.#states[numberIn(bytes)] as State] : [],
       );
+      there.push(...this.#endsIn(place));
       for (const state of due)
-        if (![...there, ...this.#endsIn(place)].some((one) => contains(one, state)))
+        if (!there.some((one) => contains(one, state)))
           throw new Lost(`${place.name} has lost revision ${state.store.revision} of a history`);
     }
   }

@@ -4,7 +4,11 @@
  */
 import { revisionKey } from '../../src/store/bbolt/revision-key.ts';
 import { AlarmMember } from '../../src/api/gen/etcdserverpb.ts';
+import { Lease } from '../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../src/api/gen/mvccpb.ts';
+import type { BucketName, Row } from '../../src/store/backend.ts';
+import type { StoreContent } from '../../src/store/bbolt/bolt-store.ts';
+import { markSeconds } from '../../src/commands/backup/proof.ts';
 import type { Tracer } from '../../src/commands/backup/trace.ts';
 
 interface StoredRow {
@@ -16,6 +20,15 @@ interface StoredRow {
   readonly value: string;
   readonly leased: boolean;
 }
+
+/** All writes, also compacted ones, from the newest to the oldest. */
+interface Writes {
+  readonly row: StoredRow;
+  readonly before: Writes | undefined;
+}
+
+/** The lease of all keys that have one. */
+export const keyLease = 7n;
 
 const u64 = (n: number | bigint): Buffer => {
   const b = Buffer.alloc(8);
@@ -33,6 +46,7 @@ export class ModelStore {
   leases: readonly bigint[] = [];
   /** Members with a CORRUPT alarm. */
   alarms: readonly bigint[] = [];
+  writes: Writes | undefined;
 
   put(key: string, value: string, leased = false): void {
     this.index++;
@@ -40,7 +54,12 @@ export class ModelStore {
     const last = this.rows.findLast((row) => row.key === key);
     const lives = last !== undefined && !last.tombstone;
     const [created, version] = lives ? [last.created, last.version + 1] : [this.revision, 1];
-    this.rows = [...this.rows, { main: this.revision, key, tombstone: false, created, version, value, leased }];
+    this.#add({ main: this.revision, key, tombstone: false, created, version, value, leased });
+  }
+
+  #add(row: StoredRow): void {
+    this.rows = [...this.rows, row];
+    this.writes = { row, before: this.writes };
   }
 
   delete(key: string): void {
@@ -48,7 +67,7 @@ export class ModelStore {
     const last = this.rows.findLast((row) => row.key === key);
     if (last === undefined || last.tombstone) return;
     this.revision++;
-    this.rows = [...this.rows, { ...last, main: this.revision, tombstone: true, created: 0, version: 0, value: '' }];
+    this.#add({ ...last, main: this.revision, tombstone: true, created: 0, version: 0, value: '' });
   }
 
   /** Applies an entry that writes no row, such as a lease or a change of members. */
@@ -102,19 +121,39 @@ export class ModelStore {
     tracer.addEntry('meta', Buffer.from('consistent_index'), u64(this.index));
     if (this.compacted > 0) tracer.addEntry('meta', Buffer.from('finishedCompactRev'), revisionKey(this.compacted, 0));
     tracer.addEntry('meta', Buffer.from('term'), u64(this.term));
-    for (const { main, key, tombstone, created, version, value, leased } of this.rows) {
-      if (main <= after) continue;
-      const fields = tombstone
-        ? { key: Buffer.from(key) }
-        : {
-            key: Buffer.from(key),
-            createRevision: created,
-            modRevision: main,
-            version,
-            value: Buffer.from(value),
-            lease: leased ? 7n : 0n,
-          };
-      tracer.addRow({ main, sub: 0, tombstone, value: KeyValue.encode(fields) });
-    }
+    for (const row of this.rowsAfter(after)) tracer.addRow(row);
+  }
+
+  rowsAfter(after: number): (Row & { readonly lease: bigint })[] {
+    return this.rows
+      .filter(({ main }) => main > after)
+      .map(({ main, key, tombstone, created, version, value, leased }) => {
+        const lease = leased && !tombstone ? keyLease : 0n;
+        const fields = { createRevision: created, modRevision: main, version, value: Buffer.from(value), lease };
+        return { main, sub: 0, tombstone, lease, value: KeyValue.encode({ key: Buffer.from(key), ...(tombstone ? {} : fields) }) };
+      });
+  }
+
+  /** The keys at a revision, each with its value and mod revision, sorted. */
+  keysAt(revision: number): string[] {
+    const newest = new Map<string, StoredRow>();
+    for (let at = this.writes; at !== undefined; at = at.before)
+      if (at.row.main <= revision && !newest.has(at.row.key)) newest.set(at.row.key, at.row);
+    return [...newest.values()].flatMap((row) => (row.tombstone ? [] : `${row.key}=${row.value}@${row.main}`)).sort();
+  }
+
+  /** What a snapshot of this store contains. */
+  content(): StoreContent {
+    const leases = [keyLease, ...this.leases].sort((a, b) => Number(a - b));
+    const compactions = this.compacted === 0 ? [] : ['finishedCompactRev', 'scheduledCompactRev'];
+    const buckets: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {
+      lease: leases.map((ID) => [u64(ID), Lease.encode({ ID, TTL: ID === keyLease ? 3600 : markSeconds })]),
+      meta: compactions.map((name) => [Buffer.from(name), revisionKey(this.compacted, 0)]),
+    };
+    const rows = (): ReturnType<StoreContent['rows']> => {
+      const left = this.rowsAfter(0).values();
+      return { next: () => left.next().value, close: () => undefined };
+    };
+    return { path: 'model', rows, entries: (name) => buckets[name] ?? [], walk: (name) => (buckets[name] ?? []).values() };
   }
 }

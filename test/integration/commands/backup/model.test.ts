@@ -9,22 +9,26 @@ import { BackupWorld, type Faults, Lost } from '../../../support/backup-world.ts
 
 const steps = Number(process.env['TSETCD_BACKUP_STEPS'] ?? 1000);
 const stepsEach = 250;
+/** At this pace, a world lasts more than a year. */
+const yearPace = 16;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 
 it(`nothing is lost in ${steps} steps`, { timeout: 30_000 + steps * 50 }, async () => {
-  const counts = { runs: 0, removed: 0, continued: 0 };
+  const counts = { runs: 0, removed: 0, continued: 0, segments: 0, rotations: 0, restores: 0, replays: 0 };
   for (let world = seed; world < seed + steps / stepsEach; world++) {
-    const backups = new BackupWorld(world);
+    const backups = new BackupWorld(world, {}, world % 4 === 0 ? yearPace : 1);
     for (let i = 0; i < stepsEach; i++)
       await backups.step().catch((error: unknown) => {
         throw new Error(`TSETCD_SEED=${world}, step ${i}:\n${backups.log.slice(-40).join('\n')}`, { cause: error });
       });
-    counts.runs += backups.counts.runs;
-    counts.removed += backups.counts.removed;
-    counts.continued += backups.counts.continued;
+    for (const name of Object.keys(counts) as (keyof typeof counts)[]) counts[name] += backups.counts[name];
+    if (world % 4 === 0) expect(backups.days).toBeGreaterThan(365);
   }
   // A model in which nothing happens finds nothing.
   expect(counts.runs).toBeGreaterThan(steps / 10);
+  expect(Math.min(counts.segments, counts.rotations)).toBeGreaterThan(steps / 50);
+  expect(counts.restores).toBeGreaterThan(steps / 200);
+  expect(counts.replays).toBeGreaterThan(0);
   expect(counts.removed).toBeGreaterThan(steps / 50);
   expect(counts.continued).toBeGreaterThan(steps / 50);
 });
@@ -96,7 +100,7 @@ const faults: Readonly<Record<string, Faults>> = {
 it.each(Object.entries(faults))('finds that %s', { timeout: 120_000 }, async (_what, fault) => {
   const found = async (): Promise<unknown> => {
     for (let world = 1; world <= 20; world++) {
-      const backups = new BackupWorld(world, fault);
+      const backups = new BackupWorld(world, { ...fault, skipsRestores: true });
       try {
         for (let i = 0; i < stepsEach; i++) await backups.step();
       } catch (error) {

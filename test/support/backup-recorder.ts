@@ -1,0 +1,213 @@
+/** The real recorder of continuous backups, on a fake clock, between a `ModelStore` and a `MemoryPlace`. */
+import { setImmediate as turn } from 'node:timers/promises';
+import type { WatchRequest } from '../../src/api/gen/etcdserverpb.ts';
+import { Auth, KV, Lease, Maintenance } from '../../src/api/gen/methods.ts';
+import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
+import { RealDisk } from '../../src/host/real-disk.ts';
+import { BackupError } from '../../src/commands/backup/backup-error.ts';
+import * as backups from '../../src/commands/backup/backups.ts';
+import type { Entry } from '../../src/commands/backup/catalogue.ts';
+import { record, type RecorderSession } from '../../src/commands/backup/continuous/recorder.ts';
+import type { RecorderState } from '../../src/commands/backup/continuous/recorder-state.ts';
+import type { BaseOptions } from '../../src/commands/backup/make.ts';
+import { markSeconds } from '../../src/commands/backup/proof.ts';
+import { rpcFailure } from '../../src/commands/cli/rpc-failure.ts';
+import { CommandError, ExitCode } from '../../src/commands/process/exit.ts';
+import type { MemoryPlace } from './backup-place.ts';
+import { FakeClock } from './fake-clock.ts';
+import { keyLease, type ModelStore } from './model-store.ts';
+
+/** Failed bases are retried after up to ten minutes, and some fail by chance. */
+const recoverySecondsMax = 7200;
+
+export interface ModelRecorderOptions {
+  readonly place: MemoryPlace;
+  readonly cluster: { readonly id: string; readonly store: ModelStore };
+  readonly wallMs: number;
+  /** @returns undefined if the backup failed */
+  makeBase(chain: BaseOptions): Promise<Entry | undefined>;
+  /** Called before the watch delivers a revision. */
+  delivered(revision: number): void;
+  /** Called when the recorder has written a file. */
+  written(name: string): void;
+  log(line: string): void;
+}
+
+interface Stream {
+  onMessage?: ((message: object) => void) | undefined;
+  onEnd?: ((status: Status) => void) | undefined;
+  send(request: WatchRequest): void;
+  cancel(): void;
+}
+
+export class ModelRecorder {
+  readonly states: RecorderState[] = [];
+  readonly #options: ModelRecorderOptions;
+  readonly #clock: FakeClock;
+  readonly #stop = new AbortController();
+  #watch: { readonly stream: Stream; next: number } | undefined;
+  /** Until these times of the monotonic clock, the recorder's password and its key for the storage are refused. */
+  #refusedUntil = { cluster: 0, storage: 0 };
+  #isMakingBase = false;
+  #result: boolean | undefined;
+  #failure: unknown;
+  /** The storage has all changes until this time of the monotonic clock. */
+  #storedUntilMs = -1;
+
+  constructor(options: ModelRecorderOptions) {
+    this.#options = options;
+    const clock = (this.#clock = new FakeClock({ wallOffsetMs: options.wallMs }));
+    const session = this.#session();
+    const tell = (error: unknown): void =>
+      options.log(error instanceof CommandError || error instanceof RpcError ? error.message : backups.placeErrorText(error));
+    record(
+      {
+        clock,
+        key: undefined,
+        stop: this.#stop.signal,
+        everyMs: 24 * 3_600_000,
+        makeBase: (chain) => this.#makeBase(chain),
+        tell,
+        log: options.log,
+        observe: (event) => {
+          if (event.type === 'state') this.states.push(event.state);
+          if (event.type === 'stored') this.#storedUntilMs = event.untilMs - clock.wallOffsetMs;
+        },
+      },
+      (work) => work(session),
+    ).then(
+      (result) => (this.#result = result),
+      (error: unknown) => (this.#failure = error),
+    );
+  }
+
+  /** Lets time pass, and more until no base is being made. */
+  async pass(seconds: number): Promise<void> {
+    const clock = this.#clock;
+    const untilMs = clock.now + seconds * 1000;
+    for (;;) {
+      await turn();
+      // Reading a base back takes turns of the event loop, but no time.
+      for (let turns = 0; this.#isMakingBase && turns < 4; turns++) await turn();
+      if (this.#failure !== undefined) throw this.#failure;
+      if (!clock.fire(this.#isMakingBase ? Infinity : untilMs - clock.now)) break;
+      while (clock.fire(0));
+    }
+    clock.now = Math.max(clock.now, untilMs);
+  }
+
+  /** Sends the watch what was written since the last call. */
+  deliver(): void {
+    const watch = this.#watch;
+    if (watch === undefined) return;
+    const rows = this.#options.cluster.store.rowsAfter(watch.next - 1);
+    for (const { main } of rows) this.#options.delivered(main);
+    watch.next = this.#options.cluster.store.revision + 1;
+    watch.stream.onMessage?.({ rows });
+  }
+
+  disconnect(): void {
+    this.#watch?.stream.onEnd?.({ code: Code.Unavailable, message: 'the connection was lost' });
+  }
+
+  /** After `ms` without changes, the credentials are refused until they are reloaded, so many seconds later. */
+  rotateCredentials(ms: number, clusterSeconds: number, storageSeconds: number): void {
+    const now = (this.#clock.now += ms);
+    this.#refusedUntil = { cluster: now + clusterSeconds * 1000, storage: now + storageSeconds * 1000 };
+    if (clusterSeconds % 2 === 1) this.disconnect();
+  }
+
+  /** Without timers and a watch, the recorder never runs again. */
+  kill(): void {
+    this.#options.log('killed');
+    this.#clock.clear();
+  }
+
+  /** @returns whether it followed the cluster again, and then stopped with all changes stored */
+  async recoverAndStop(): Promise<boolean> {
+    const clock = this.#clock;
+    await this.pass(Math.max(1, ...Object.values(this.#refusedUntil).map((ms) => (ms - clock.now) / 1000 + 1)));
+    for (let seconds = 0; this.states.at(-1) !== 'following' || this.#watch === undefined; seconds++) {
+      if (seconds > recoverySecondsMax) return false;
+      await this.pass(1);
+    }
+    this.#stop.abort();
+    for (let seconds = 0; this.#result === undefined && seconds < 70; seconds++) await this.pass(1);
+    return this.#result === true && this.#storedUntilMs >= 0;
+  }
+
+  async #makeBase(chain: BaseOptions): Promise<Entry> {
+    this.#isMakingBase = true;
+    const made = await this.#options.makeBase(chain).catch((error: unknown) => void (this.#failure = error));
+    this.#isMakingBase = false;
+    if (made === undefined) throw new CommandError(ExitCode.Error, 'no backup was made');
+    return made;
+  }
+
+  #session(): RecorderSession {
+    const connection = {
+      endpoints: ['model'],
+      forgetToken: () => false,
+      streamFailed: () => undefined,
+      stream: async () => ({ stream: this.#openWatch(), slot: { endpoint: { text: 'model' } } }),
+    };
+    const client = {
+      connection,
+      endpoints: connection.endpoints,
+      call: async (method: unknown, request: object) => this.#call(method, request),
+    };
+    const cluster = { client, leaseClient: client, watch: { connection, dialMs: 0 } } as unknown as RecorderSession;
+    return {
+      ...cluster,
+      place: this.#storage(),
+      disk: new RealDisk(),
+      timeoutMs: 5000,
+      explain: (error) => (error instanceof RpcError ? rpcFailure(error) : error),
+    };
+  }
+
+  /** The same files, but without the failures that are meant for the process that makes a base. */
+  #storage(): MemoryPlace {
+    const { place, written } = this.#options;
+    const view = Object.create(place, { silent: { value: false } }) as MemoryPlace;
+    view.write = async (name, bytes) => {
+      if (this.#clock.now < this.#refusedUntil.storage) throw new BackupError('status 403');
+      place.files.set(name, this.#accepted(bytes));
+      written(name);
+    };
+    return view;
+  }
+
+  #accepted(bytes: Uint8Array): { readonly bytes: Uint8Array; readonly changedMs: number } {
+    if (this.#options.place.full) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
+    return { bytes, changedMs: this.#clock.wall() };
+  }
+
+  #call(method: unknown, { revision = 0, ID }: { readonly revision?: number; readonly ID?: bigint }): object {
+    const { id, store } = this.#options.cluster;
+    if (this.#clock.now < this.#refusedUntil.cluster) throw new RpcError(errors.authFailed);
+    const header = { revision: store.revision, clusterId: BigInt(`0x${id}`) };
+    if (method === Maintenance.status) return { header, raftAppliedIndex: store.index };
+    if (method === Auth.authStatus) return { enabled: true, authRevision: 1 };
+    if (method === Lease.leaseLeases) return { leases: [keyLease, ...store.leases].map((one) => ({ ID: one })) };
+    if (method === Lease.leaseTimeToLive) return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markSeconds : 0 };
+    if (method !== KV.range) throw new TypeError('the model lacks a method');
+    if (revision > 0 && revision < store.compacted) throw new RpcError(errors.compacted);
+    return { header };
+  }
+
+  #openWatch(): Stream {
+    const stream: Stream = {
+      cancel: () => (this.#watch = undefined),
+      send: ({ createRequest }) => {
+        const next = createRequest?.startRevision ?? 0;
+        const { compacted } = this.#options.cluster.store;
+        stream.onMessage?.({ created: true, rows: [] });
+        if (next < compacted) return stream.onMessage?.({ canceled: true, compactRevision: compacted, rows: [] });
+        this.#watch = { stream, next };
+        this.deliver();
+      },
+    };
+    return stream;
+  }
+}

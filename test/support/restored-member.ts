@@ -1,0 +1,67 @@
+import { silentLog } from '../../src/base/log.ts';
+import { Client } from '../../src/client/client.ts';
+import { writeSnapshot } from '../../src/commands/backup/continuous/snapshot-of.ts';
+import { RealClock } from '../../src/host/real-clock.ts';
+import { restoreSnapshot } from '../../src/server/offline/restore.ts';
+import { embeddedConfig } from '../../src/server/start/embedded.ts';
+import type { StoreContent } from '../../src/store/bbolt/bolt-store.ts';
+import { ClusterMember } from '../../src/testing/cluster-member.ts';
+import { LeaseClock } from '../../src/testing/lease-clock.ts';
+import { MemberChannel } from '../../src/testing/member-channel.ts';
+import { until } from './wait.mjs';
+
+const peerUrl = 'http://127.0.0.1:2380';
+
+/**
+ * Restores a store to a disk in memory, starts a member on it without sockets, and writes a key.
+ * @returns the revision before that write, and the keys in the form of `ModelStore.keysAt`
+ */
+export async function startAndWrite(content: StoreContent): Promise<{ readonly revision: number; readonly keys: string[] }> {
+  const clock = new RealClock();
+  const flags = { 'initial-cluster': `m=${peerUrl}`, 'initial-advertise-peer-urls': peerUrl };
+  const config = { ...embeddedConfig({ name: 'm', url: 'http://127.0.0.1:0', flags }), listenPeerUrls: [] };
+  const member = new ClusterMember({ config, listen: false, clock, leaseClock: new LeaseClock(), members: [] });
+  const { disk } = member;
+  const file = disk.open('snapshot.db', { write: true, create: true });
+  await writeSnapshot(content, clock, (bytes) => file.write(bytes, file.size()));
+  file.close();
+  const cluster = { initialCluster: flags['initial-cluster'], initialAdvertisePeerUrls: peerUrl, initialClusterToken: 'restored' };
+  await restoreSnapshot(
+    { disk, clock, log: silentLog, storageLog: silentLog, lockTimeoutMs: 0 },
+    {
+      ...cluster,
+      path: 'snapshot.db',
+      name: 'm',
+      dataDir: config.dataDir,
+      walDir: '',
+      skipHashCheck: false,
+      bumpRevision: 0,
+      markCompacted: false,
+    },
+  );
+  await member.start();
+  const client = new Client({
+    endpoints: ['m'],
+    connect: () =>
+      new MemberChannel(
+        'm',
+        clock,
+        () => member.server,
+        () => undefined,
+      ),
+  });
+  try {
+    await until('the restored member to serve', () => {
+      if (member.failure !== undefined) throw member.failure;
+      member.tick();
+      return member.state === 'serving';
+    });
+    const { kvs } = await client.get('', { prefix: true });
+    const { header } = await client.put('written', 'after the restore');
+    const keys = kvs.map((kv) => `${Buffer.from(kv.key).toString()}=${Buffer.from(kv.value).toString()}@${kv.modRevision}`);
+    return { revision: header.revision - 1, keys: keys.sort() };
+  } finally {
+    client.close();
+    await member.stop();
+  }
+}
