@@ -22,10 +22,15 @@ export const settings: Readonly<Record<string, Setting>> = {
       'npm test': ['.ci/run', 'npm test'],
     },
   },
+  'docs/backup-reference.md': {
+    elsewhere: {
+      '[profile backup]': ['test/integration/commands/backup/s3-settings.test.ts', '[profile '],
+      credential_process: ['test/integration/commands/backup/s3-settings.test.ts', 'credential_process = '],
+    },
+  },
   'docs/backups.md': {
     here: {
       '/mnt/backups': 'backups',
-      '2026-01-31T08:00Z': '0s',
       '2026-01-31 08:03:20': '0s',
       '--revision=123456': '--revision=1',
       'tsetcd backup restore': 'rm -rf restored; tsetcd backup restore',
@@ -33,8 +38,6 @@ export const settings: Readonly<Record<string, Setting>> = {
       '/var/lib/etcd': 'restored',
     },
     elsewhere: {
-      '[profile backup]': ['test/integration/commands/backup/s3-settings.test.ts', '[profile '],
-      credential_process: ['test/integration/commands/backup/s3-settings.test.ts', 'credential_process = '],
       age: ['test/unit/commands/backup/age-file.test.ts', 'decrypter.decrypt'],
       'tsetcd backup run --to=backups --recipient': [backups, '--recipient='],
       'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
