@@ -160,6 +160,10 @@ function archives(arch, program, licences) {
     ...readdirSync(join(top, 'man')).map((name) => ({ path: `share/man/man1/${name}`, content: readFileSync(join(top, 'man', name)) })),
     ...completions(),
     { path: 'lib/systemd/system/tsetcd.service', content: unit.replace('/usr/local', prefix) },
+    {
+      path: 'share/doc/tsetcd/tsetcd-backup.service',
+      content: readFileSync(join(top, 'deploy/tsetcd-backup.service'), 'utf8').replace('/usr/local', prefix),
+    },
     { path: 'share/doc/tsetcd/etcd.conf.yml', content: configuration },
     { path: 'share/doc/tsetcd/LICENSES.txt', content: licences },
     { path: 'share/doc/tsetcd/README.md', content: readFileSync(join(top, 'scripts/package/README.md')) },

@@ -9,6 +9,7 @@ import { removeMarks } from './marks.ts';
 import { clusterIdOf, takeSnapshot } from './members.ts';
 import type { Entry } from './catalogue.ts';
 import type { Encryption } from './encryption.ts';
+import type { JobStatus } from './job-status.ts';
 import { encryptFlags, encryptionOf } from './key-flags.ts';
 import type { BaseOptions, Made } from './make.ts';
 import { failure, type Opened, to, withPlace } from './open-place.ts';
@@ -124,7 +125,7 @@ async function once(inv: Invocation, { key, rules, stop, wholeEveryMs, make, lin
 }
 
 /** Makes backups until the signal. Failures are printed, and the next attempt follows. */
-async function everySoOften(inv: Invocation, everyMs: number, options: RunOptions): Promise<void> {
+async function everySoOften(inv: Invocation, everyMs: number, options: RunOptions, status: JobStatus): Promise<void> {
   const { stop } = options;
   // If the folder existed earlier and is gone, its disk is no longer mounted. Creating the folder
   // again would fill the disk below the mount point.
@@ -132,13 +133,14 @@ async function everySoOften(inv: Invocation, everyMs: number, options: RunOption
   for (let failures = 0; !stop.aborted;) {
     const began = performance.now();
     try {
-      await once(inv, { ...options, make });
+      await once(inv, { ...options, make, made: (entry) => status.backupMade(entry) });
       failures = 0;
       make = false;
     } catch (error) {
       if (stop.aborted) return;
       if (!(error instanceof CommandError)) throw error;
       const isMade = error instanceof NotCleared;
+      status.failed({ isBackupMade: isMade });
       if (!isMade) stderr(`${new Date().toISOString()} no backup was made\n`);
       const { tellError } = await import('../cli/tell-error.ts');
       tellError(error, inv);
@@ -154,7 +156,7 @@ async function everySoOften(inv: Invocation, everyMs: number, options: RunOption
  * Backs up every change, with a base from time to time. @returns whether nothing is missing at the
  * end
  */
-async function continuously(inv: Invocation, everyMs: number, options: RunOptions): Promise<boolean> {
+async function continuously(inv: Invocation, everyMs: number, options: RunOptions, status: JobStatus): Promise<boolean> {
   const [{ runContinuous }, { tellError }, { RealClock }] = await Promise.all([
     import('./continuous/continuous.ts'),
     import('../cli/tell-error.ts'),
@@ -162,6 +164,7 @@ async function continuously(inv: Invocation, everyMs: number, options: RunOption
   ]);
   const tell = (error: unknown): void => {
     if (!(error instanceof CommandError)) throw error;
+    status.failed();
     stderr(`${new Date().toISOString()} `);
     tellError(error, inv);
   };
@@ -170,6 +173,7 @@ async function continuously(inv: Invocation, everyMs: number, options: RunOption
     everyMs,
     tell,
     clock: new RealClock(),
+    observe: (event) => status.observe(event),
     makeBase: async (line) => {
       let base: Entry | undefined;
       // The folder exists already, unless its disk is no longer mounted.
@@ -178,9 +182,32 @@ async function continuously(inv: Invocation, everyMs: number, options: RunOption
         tell(error);
       });
       if (base === undefined) throw new TypeError('no base');
+      status.backupMade(base);
       return base;
     },
   });
+}
+
+/** Runs until the signal. @returns the exit code */
+async function asService(inv: Invocation, options: RunOptions): Promise<number> {
+  const [{ checkServiceSettings }, { JobStatus }, { serveMetrics }, { RealClock }] = await Promise.all([
+    import('./preflight.ts'),
+    import('./job-status.ts'),
+    import('./metrics-server.ts'),
+    import('../../host/real-clock.ts'),
+  ]);
+  await checkServiceSettings(inv);
+  const everyMs = inv.flags.duration('every') || baseEveryMs;
+  const isContinuous = inv.flags.bool('continuous');
+  const status = new JobStatus(new RealClock(), { everyMs, isContinuous });
+  const closeMetrics = await serveMetrics(inv.flags.strings('listen-metrics-urls'), status);
+  try {
+    if (isContinuous) return (await continuously(inv, everyMs, options, status)) ? 0 : ExitCode.Error;
+    await everySoOften(inv, everyMs, options, status);
+    return 0;
+  } finally {
+    closeMetrics();
+  }
 }
 
 /** Resolves early after the signal. Removes its listener, since a service calls this for years. */
@@ -220,6 +247,12 @@ export const run: CommandSpec = {
     { name: 'every', type: 'duration', value: 'TIME', usage: 'go on, with a backup every so often, such as 1h; 24h with --continuous' },
     { name: 'keep', type: 'strings', value: 'LIST', usage: 'which backups stay, such as 24h,7d,4w; all when not given' },
     {
+      name: 'listen-metrics-urls',
+      type: 'strings',
+      value: 'URLS',
+      usage: 'with --every or --continuous: serve /metrics, /readyz and /livez here, such as http://127.0.0.1:2382',
+    },
+    {
       name: 'silence',
       type: 'duration',
       default: '10m',
@@ -239,6 +272,9 @@ export const run: CommandSpec = {
     const everyMs = flags.duration('every');
     if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs)) throw badArgs('--every is at least 1s and at most 596h');
     if (flags.duration('silence') < silenceMinMs) throw badArgs('--silence is at least 5s');
+    if (flags.duration('whole-every') < 0) throw badArgs('--whole-every cannot be negative');
+    const isService = flags.bool('continuous') || everyMs > 0;
+    if (flags.given('listen-metrics-urls') && !isService) throw badArgs('--listen-metrics-urls requires --every or --continuous');
     const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
     let rules: Rules;
     try {
@@ -250,14 +286,12 @@ export const run: CommandSpec = {
     const key = await encryptionOf(inv, backups);
     const stop = stopSignal();
     const options = { key, rules, stop, wholeEveryMs: flags.duration('whole-every'), make: true };
-    if (flags.bool('continuous')) return (await continuously(inv, everyMs || baseEveryMs, options)) ? 0 : ExitCode.Error;
-    if (everyMs > 0) await everySoOften(inv, everyMs, options);
-    else
-      await once(inv, options).catch((error: unknown) => {
-        throw stop.aborted && !(error instanceof NotCleared)
-          ? new CommandError(ExitCode.Interrupted, 'interrupted: no backup was made')
-          : error;
-      });
+    if (isService) return asService(inv, options);
+    await once(inv, options).catch((error: unknown) => {
+      throw stop.aborted && !(error instanceof NotCleared)
+        ? new CommandError(ExitCode.Interrupted, 'interrupted: no backup was made')
+        : error;
+    });
     return 0;
   },
 };

@@ -1,11 +1,14 @@
-import type { CommandSpec } from '../cli/spec.ts';
-import { ExitCode } from '../process/exit.ts';
-import { stdout } from '../process/output.ts';
+import { formatDuration } from '../../base/duration.ts';
+import { humanBytes } from '../../base/human-bytes.ts';
+import type { Invocation } from '../cli/invocation.ts';
+import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { badArgs, ExitCode } from '../process/exit.ts';
+import { stderr, stdout } from '../process/output.ts';
 import { byName } from '../util/snapshot.ts';
 import type { Entry } from './catalogue.ts';
 import type { LastWhole } from './difference/backup-file.ts';
 import { decryptFlags, keyRingOf } from './key-flags.ts';
-import { from, type Opened, withPlace } from './open-place.ts';
+import { from, type Opened, whichFlags, withPlace } from './open-place.ts';
 import type { KeyRing } from './key-ring.ts';
 
 /** Returns the result for a sound backup. @throws if it is damaged */
@@ -30,21 +33,83 @@ async function check({ backups, offline, tool, place, quiet }: Opened, keys: Key
   }
 }
 
+/** Reads manifests and the state of continuous backups, but no data. */
+async function checkAge(inv: Invocation, { backups, place }: Opened): Promise<boolean> {
+  const { describeFreshness, judgeFreshness } = await import('./freshness.ts');
+  const clusterId = inv.flags.string('cluster-id');
+  const files = await place.list();
+  const catalogue = await backups.readCatalogue(place, files);
+  for (const problem of catalogue.problems) stderr(`left out: ${problem}\n`);
+  const entries = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
+  if (entries.length === 0) throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${place.name}`);
+  const spans = await backups.spansIn(place, files, entries);
+  const nowMs = Date.now();
+  const state = judgeFreshness(entries, spans, nowMs + backups.clocksDifferMs);
+  const { isOk, text } = describeFreshness(state, { nowMs, ageMsMax: inv.flags.duration('max-age') });
+  stdout(`${text}\n`);
+  return isOk;
+}
+
+async function checkRestore(inv: Invocation, all: Opened): Promise<void> {
+  const { rehearse } = await import('./rehearsal.ts');
+  const { backup, revision, bytes, durationMs } = await rehearse(inv, all);
+  stdout(
+    `${backup}: restored, started and written to; revision ${revision}, size ${humanBytes(bytes)}, duration ${formatDuration(durationMs)}\n`,
+  );
+}
+
+const quotaFlag: FlagSpec = {
+  name: 'quota-backend-bytes',
+  type: 'uint',
+  usage: 'with --restore: the quota of the member; by default that of the cluster that was backed up',
+};
+
+function checkUsage({ flags, args }: Invocation): void {
+  const [hasAge, isRehearsal] = [flags.given('max-age'), flags.bool('restore')];
+  if (hasAge && flags.duration('max-age') <= 0) throw badArgs('--max-age must be positive, such as 10m');
+  if (args.length > 0 && (hasAge || isRehearsal))
+    throw badArgs('--max-age and --restore take no names; select the backup to restore with --backup');
+  for (const { name } of [...whichFlags, quotaFlag])
+    if (flags.given(name) && !isRehearsal && !(hasAge && name === 'cluster-id')) throw badArgs(`--${name} requires --restore`);
+}
+
 export const verify: CommandSpec = {
   name: 'verify',
   args: '[name ...]',
-  summary: 'Read backups whole',
+  summary: 'Check that backups are intact, recent and restorable',
   about: [
     'Reads the named backups, or all, and looks at their checksums and at every row, as a restore does. Of encrypted ones it looks at the checksum alone unless it is given the key. The exit code is 1 when one of them could not be restored, and when there is none.',
+    'With --max-age it reads only the catalog, and exits with status 1 if the newest restorable state is older, or if its continuous backup has stalled.',
+    'With --restore it restores the newest state, or the one that --at, --revision or --backup selects, to a temporary directory, starts a member without ports, and writes to it. It prints the revision, the size and the duration.',
   ],
   examples: [
     { command: 'backup verify --from=/mnt/backups', about: 'all of them, once a month' },
     { command: 'backup verify --from=s3://backups/etcd etcd-20260102T030405Z-0a1b2c3d.db', about: 'one of them' },
+    { command: 'backup verify --from=/mnt/backups --max-age=10m', about: 'a cheap check for cron and monitoring' },
+    { command: 'backup verify --from=/mnt/backups --restore', about: 'rehearse a restore' },
   ],
-  flags: byName([...decryptFlags, ...from]),
+  flags: byName([
+    ...decryptFlags,
+    ...from,
+    ...whichFlags,
+    quotaFlag,
+    {
+      name: 'max-age',
+      type: 'duration',
+      value: 'TIME',
+      usage: 'check only that the newest restorable state is at most this old, such as 10m',
+    },
+    { name: 'restore', type: 'bool', usage: 'rehearse: restore to a temporary directory, start a member and write to it' },
+  ]),
   required: ['from'],
   run: (inv) =>
     withPlace(inv, 'from', async (all) => {
+      checkUsage(inv);
+      if (inv.flags.given('max-age') || inv.flags.bool('restore')) {
+        const isFresh = !inv.flags.given('max-age') || (await checkAge(inv, all));
+        if (inv.flags.bool('restore')) await checkRestore(inv, all);
+        return isFresh ? 0 : ExitCode.Error;
+      }
       const { backups, place } = all;
       const keys = await keyRingOf(inv, backups);
       const last = new backups.LastWhole();

@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
+import type { Entry } from '../../../src/commands/backup/catalogue.ts';
+import { JobStatus } from '../../../src/commands/backup/job-status.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
 import { top } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
@@ -11,8 +13,8 @@ import { memberForAll } from '../../support/own-member.ts';
 interface Rules {
   readonly groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
 }
-const [, block = ''] = /```yaml\n([\s\S]*?)```/.exec(readFileSync(join(top, 'docs/alerts.md'), 'utf8')) ?? [];
-const rules = (parse(block) as Rules).groups.flatMap((g) => g.rules);
+const blocks = [...readFileSync(join(top, 'docs/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
+const rules = blocks.flatMap(([, block = '']) => (parse(block) as Rules).groups.flatMap((g) => g.rules));
 
 /** Which series shows each trouble, and the last value that it has then. */
 const troubles: Readonly<Record<string, readonly [series: string, value: number]>> = {
@@ -22,14 +24,21 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   DiskNearlyFull: ['tsetcd_disk_free_bytes', 3e6],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
+  BackupJobDown: ['up', 0],
+  BackupStalled: ['tsetcd_backup_ready', 0],
+  BackupFailures: ['tsetcd_backup_failures_total', 50],
 };
 
 const table = new SeriesTable();
 const last = 120;
 memberForAll(async (member) => {
+  const clock = { wall: () => 1e12 };
+  const job = new JobStatus(clock, { everyMs: 3_600_000, isContinuous: false });
+  job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Entry);
   for (let at = 0; at <= last; at += 60) {
     await member.client.put('a', String(at));
     table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
+    table.scrape(at, { job: 'etcd-backup', instance: 'b' }, parseScrape(job.metrics.text()).samples);
   }
 });
 

@@ -39,13 +39,13 @@ it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))('tel
   }
 });
 
-it('has a unit file that systemd understands', async () => {
-  const unit = deploy('tsetcd.service');
-  expect(unit).toContain('Type=notify');
+it.each(['tsetcd.service', 'tsetcd-backup.service'])('has a unit file that systemd understands: %s', async (name) => {
+  const unit = deploy(name);
+  expect(unit.includes('Type=notify')).toBe(name === 'tsetcd.service');
   if (!has('systemd-analyze', '--version')) return;
-  const dir = join(place.dir, 'units');
+  const dir = join(place.dir, `${name}.units`);
   mkdirSync(dir);
-  const path = join(dir, 'tsetcd.service');
+  const path = join(dir, name);
   // The program and its user are not installed here.
   const here = unit.replace('/usr/local/bin/tsetcd', program).replace(/^(User|Group)=.*\n/gm, '');
   writeFileSync(path, here);

@@ -298,6 +298,14 @@ describe('a login', () => {
     expect(asked[0]?.options.timeoutMs).toBeUndefined();
   });
 
+  it('is repeated once with a rotated password', async () => {
+    make({ ...login, password: (refused) => (refused === 'old' ? 'new' : 'old') });
+    answers = [errors.authFailed, { token: 't1' }];
+    await read();
+    expect(asked.slice(0, 2).map(({ request }) => request)).toMatchObject([{ password: 'old' }, { password: 'new' }]);
+    expect(tokens().at(-1)).toBe('t1');
+  });
+
   it('is not needed with a token that is known', async () => {
     make({ ...login, tokens: { load: () => 'kept', save: () => undefined } });
     await read();

@@ -1,0 +1,39 @@
+/**
+ * Checks the settings of a backup service once, before its retry loop. A mistake in them cannot go
+ * away, and a process that retries it for ever looks healthy to its supervisor. Nothing here
+ * contacts the cluster or the bucket: those may be down now and up later.
+ */
+import { statSync } from 'node:fs';
+import { clientOptions } from '../cli/client-options.ts';
+import type { Invocation } from '../cli/invocation.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+import { failure, withPlace } from './open-place.ts';
+import { formatOf } from './print.ts';
+
+/** @throws CommandError, the same as a single run would */
+export async function checkServiceSettings(inv: Invocation): Promise<void> {
+  await formatOf(inv);
+  const location = inv.flags.string('to');
+  // A missing directory may be a disk that is not mounted yet. A URL, a file or an empty name is a mistake.
+  const isDirectory = /^([a-z][a-z0-9+.-]+:|$)/i.test(location) ? false : isDirectoryOrMissing(location);
+  if (!isDirectory) await withPlace(inv, 'to', async () => undefined);
+  try {
+    const options = await clientOptions(inv.flags);
+    // Parses the endpoints; connects only at the first call.
+    const { Client } = await import('../../client/client.ts');
+    await new Client(options).close();
+    if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
+  } catch (error) {
+    const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
+    const isLookup = inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
+    if (!isLookup) throw failure(error, backups, offline);
+  }
+}
+
+function isDirectoryOrMissing(path: string): boolean {
+  try {
+    return statSync(path).isDirectory();
+  } catch {
+    return true;
+  }
+}
