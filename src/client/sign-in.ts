@@ -38,8 +38,11 @@ export async function signIn(options: ClientOptions, timeoutMs: number): Promise
     return { client: options };
   const stranger = { ...options, username: undefined, password: undefined, tokens: undefined };
   let secret: Promise<string> | undefined;
-  // A command that prints the password must run only once.
-  const once = typeof password === 'string' ? password : () => (secret ??= Promise.resolve(password()));
+  // A command that prints the password must run only once, unless the password is refused.
+  const once =
+    typeof password === 'string'
+      ? password
+      : (refused?: string) => (refused === undefined ? (secret ??= Promise.resolve(password())) : password(refused));
   const attempt = (i: number, signal: AbortSignal): Promise<Answer | undefined> =>
     logIn({ ...options, endpoints: options.endpoints.slice(i, i + 1), password: once }, timeoutMs, signal);
   const answer: Answer = (await firstAnswer(options.endpoints.length, nextMs, attempt)) ?? { unanswered: true };
