@@ -4,9 +4,10 @@
  * contacts the cluster or the bucket: those may be down now and up later.
  */
 import { statSync } from 'node:fs';
+import { parseEndpoint } from '../../client/options.ts';
 import { clientOptions } from '../cli/client-options.ts';
 import type { Invocation } from '../cli/invocation.ts';
-import { CommandError, ExitCode } from '../process/exit.ts';
+import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
 import { failure, withPlace } from './open-place.ts';
 import { formatOf } from './print.ts';
 
@@ -19,14 +20,20 @@ export async function checkServiceSettings(inv: Invocation): Promise<void> {
   if (!isDirectory) await withPlace(inv, 'to', async () => undefined);
   try {
     const options = await clientOptions(inv.flags);
-    // Parses the endpoints; connects only at the first call.
-    const { Client } = await import('../../client/client.ts');
-    await new Client(options).close();
+    options.endpoints.forEach(checkEndpoint);
     if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
   } catch (error) {
     const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
     const isLookup = inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
     if (!isLookup) throw failure(error, backups, offline);
+  }
+}
+
+function checkEndpoint(endpoint: string): void {
+  try {
+    parseEndpoint(endpoint, false);
+  } catch (error) {
+    throw error instanceof TypeError ? badArgs(`--endpoints: ${error.message}`) : error;
   }
 }
 

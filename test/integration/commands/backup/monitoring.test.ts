@@ -2,6 +2,9 @@
 import { mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+// Loaded here, so that the first test does not have to wait for it.
+import '../../../../src/commands/backup/backups.ts';
+import '../../../../src/commands/util/offline.ts';
 import * as signals from '../../../../src/commands/process/signals.ts';
 import { commandLine, Desk } from '../../../support/command-line.ts';
 import { freePorts, scratch } from '../../../support/member.ts';
@@ -32,6 +35,7 @@ it.each([
   [['--to=gs://bucket'], 1],
   [['--to=s3://'], 1],
   [['-w', 'fields'], 4],
+  [['--endpoints=http://'], 128],
   [['--cacert=missing.crt'], 128],
   [['--user=u', '--password-file=missing'], 128],
   [['--listen-metrics-urls=2382'], 128],
