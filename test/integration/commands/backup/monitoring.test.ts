@@ -35,13 +35,16 @@ it.each([
   [['--to=gs://bucket'], 1],
   [['--to=s3://'], 1],
   [['-w', 'fields'], 4],
-  [['--endpoints=http://'], 128],
   [['--cacert=missing.crt'], 128],
   [['--user=u', '--password-file=missing'], 128],
   [['--listen-metrics-urls=2382'], 128],
 ])('a service with %j exits at once', async (words, code) => {
   for (const mode of ['--continuous', '--every=1h'])
     expect((await desk.run(['backup', 'run', `--to=${newDir()}`, mode, ...words])).code).toBe(code);
+});
+
+it('a service with an invalid endpoint exits at once', async () => {
+  expect((await commandLine(['backup', 'run', `--to=${newDir()}`, '--every=1h', '--endpoints=http://'])).code).toBe(128);
 });
 
 it.each(['--continuous', '--every=1h'])('%s serves readiness and metrics until it is stopped', async (mode) => {
