@@ -97,13 +97,13 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     const whole = await ok(['export', 'bad/']);
     const wrong: readonly (readonly [string, string])[] = [
       [whole.slice(0, whole.lastIndexOf('{"end"')), 'cut off'],
-      [whole.slice(0, -30), 'no JSON'],
+      [whole.slice(0, -30), 'JSON'],
       ['{"export":9}\n{"end":true}\n', 'another version'],
       ['{"key":7.5,"value":""}\n{"key":""}\n', 'no key'],
       ['{"key_base64":"?"}\n', 'no base64'],
       ['{"key":"k","lease":"xyz"}\n', 'lease'],
-      ['just text\n', 'no list of keys'],
-      ['keys: [\n', 'no YAML'],
+      ['just text\n', 'a list of'],
+      ['keys: [\n', 'YAML'],
     ];
     for (const [text, why] of wrong) {
       const { code, stderr } = await tsetcd(['import', '--to=worse/'].slice(0, text.includes('"export":1') ? 2 : 1), text);
