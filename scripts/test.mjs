@@ -15,7 +15,8 @@ const rerunFilesMax = 12;
 /** @param args  `--all`, `--unit`, `--integration`, `--system`, or parts of paths. Without any, the unit tier. */
 export async function runTests(args) {
   const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
-  const files = await run(filters);
+  // System tests spend much of their time waiting for other processes.
+  const files = await run(filters, args.join() === '--system' ? { maxWorkers: 3 } : {});
   const reruns = await rerunFailedSystemTests(files);
 
   const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
