@@ -1,8 +1,9 @@
 // Backups that earlier versions wrote open, whole.
 import { execFileSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
+import { parseEntry } from '../../../../src/commands/backup/catalogue.ts';
 import { commandLine } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 
@@ -10,7 +11,7 @@ const data = join(import.meta.dirname, '../../../data/backups');
 const place = scratch();
 const at = (name: string): string => join(place.dir, name);
 beforeAll(() => {
-  for (const archive of ['early', 'age', 'continuous', 'parts', 'difference'])
+  for (const archive of ['early', 'age', 'continuous', 'parts', 'compacted', 'difference'])
     execFileSync('tar', ['-xzf', join(data, `${archive}.tar.gz`), '-C', place.dir]);
 });
 
@@ -48,4 +49,24 @@ it.each([
 ])('changes behind a backup lead to revision %i', { timeout: 30_000 }, async (revision, stdout) => {
   for (const folder of ['continuous', 'parts'])
     expect(await commandLine(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`])).toMatchObject({ stdout });
+});
+
+it.each([
+  ['a segment', 5, 3],
+  ['the state of the chain', 6, 5],
+])('a restore applies a compaction that is recorded in %s', { timeout: 30_000 }, async (_where, revision, compacted) => {
+  const dir = at(`compacted-${revision}.etcd`);
+  const restored = await commandLine(['backup', 'restore', `--from=${at('compacted')}`, `--revision=${revision}`, `--data-dir=${dir}`]);
+  expect(restored.code, restored.stderr).toBe(0);
+  expect(restored.stdout).toContain(`restored to ${dir}, revision ${revision}\n`);
+  expect(restored.stderr).toContain(`the history before revision ${compacted} is left out`);
+});
+
+it('a backup with compactions and a quota is sound, and keeps the compacted history', { timeout: 30_000 }, async () => {
+  const from = `--from=${at('compacted')}`;
+  const manifest = 'etcd-20261226T213742Z-d7271cec.json';
+  expect(parseEntry(manifest, readFileSync(at(`compacted/${manifest}`))).quotaBytes).toBe(4 * 2 ** 30);
+  expect(await commandLine(['backup', 'verify', from])).toMatchObject({ code: 0 });
+  expect(await commandLine(['backup', 'show', 'app/', from])).toMatchObject({ stdout: 'app/a\n4\napp/b\nx\n' });
+  expect(await commandLine(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });
 });
