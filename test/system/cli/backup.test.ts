@@ -278,7 +278,7 @@ describe('in a bucket', { timeout: 120_000 }, () => {
     const [nobody = 0] = await freePorts(1);
     const wrong: readonly (readonly [readonly string[], Readonly<Record<string, string>>, string])[] = [
       [list, { AWS_SECRET_ACCESS_KEY: 'wrong' }, 's3://bucket/x: SignatureDoesNotMatch'],
-      [list, { AWS_ACCESS_KEY_ID: '' }, 'no credentials found; set AWS_ACCESS_KEY_ID'],
+      [list, { AWS_ACCESS_KEY_ID: '' }, 'no credentials found for the bucket'],
       [['list', '--from=s3://no-such-bucket'], {}, 's3://no-such-bucket: NoSuchBucket'],
       [['run', '--to=s3://no-such-bucket'], {}, 'NoSuchBucket'],
       [['list', '--from=s3://'], {}, 's3:// names no bucket'],
