@@ -51,7 +51,7 @@ it('needs no right to remove', { timeout: 60_000 }, async () => {
   try {
     // The stand-in's files are old, so the second run takes the first one's `.run` for dead.
     for (let i = 0; i < 2; i++) {
-      const made = await backup(env, 'run', '--to=s3://bkt/x', '--silence=5s');
+      const made = await backup(env, 'run', '--to=s3://bkt/x');
       expect(made, made.stderr).toMatchObject({ code: 0 });
     }
     expect((await backup(env, 'list', '--from=s3://bkt/x')).stdout.split('\n')).toHaveLength(3);
