@@ -27,7 +27,8 @@ export async function manPages() {
         {
           // What runs is of no interest here.
           name: 'no-work',
-          setup: (b) => b.onResolve({ filter: /^\.\/(offline|certificates|serve|rehearsal)\.ts$/ }, () => ({ path: 'no-work', external: true })),
+          setup: (b) =>
+            b.onResolve({ filter: /^\.\/(offline|certificates|serve|rehearsal)\.ts$/ }, () => ({ path: 'no-work', external: true })),
         },
       ],
     });

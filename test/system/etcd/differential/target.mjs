@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import grpc from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 
-export const root = protobuf.Root.fromJSON(JSON.parse(readFileSync(join(import.meta.dirname, '../../../data/wire/etcd-3.7.1.json'), 'utf8')));
+export const root = protobuf.Root.fromJSON(
+  JSON.parse(readFileSync(join(import.meta.dirname, '../../../data/wire/etcd-3.7.1.json'), 'utf8')),
+);
 const toJs = { longs: String, bytes: String };
 
 const methods = new Map();

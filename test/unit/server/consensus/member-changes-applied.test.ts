@@ -46,7 +46,7 @@ let changes: MemberChanges;
 
 /** This member is number 1 and leads two voters and a learner. */
 beforeEach(() => {
-  clock = new FakeClock();
+  clock = new FakeClock({ wallOffsetMs: 0 });
   clock.now = 62_000;
   cluster = new Cluster(new ModelBackend(), 9n);
   for (const m of [member(1n), member(2n), member(3n, { isLearner: true })]) cluster.add(m);
