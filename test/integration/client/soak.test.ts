@@ -171,6 +171,16 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     await registration.close();
   },
   runPeriodically: ({ client, signal, name }) => library.runPeriodically(client, name, { everyMs: 1, signal }, () => undefined),
+  runAsLeader: ({ client, signal, name }) => library.runAsLeader(client, name, () => undefined, { signal }),
+  discoverService: async ({ client, signal, name }) => (await library.discoverService(client, name, { signal })).close(),
+  'Client.view': async ({ client, signal, name }) => {
+    const view = await client.view(name, { signal });
+    await view.waitFor(view.revision + 1e6).finally(() => view.close());
+  },
+  'Client.update Client.listJson': async ({ client, signal, name }) => (
+    await client.update(name, () => '1', { signal }),
+    client.listJson(name, { signal })
+  ),
   'withNamespace withOrdering': ({ client, signal }) =>
     first(library.withOrdering(library.withNamespace(client, 'n/')).watch('a', { signal })),
   withLeasing: async ({ client, signal, name }) => {

@@ -24,7 +24,7 @@ it('has every finding of doctor', () => {
 });
 
 it('has every exit code', () => {
-  expect(firstColumn('Exit codes of commands').map(Number)).toEqual(Object.values(CommandExit));
   // Besides those of signals.
+  expect(firstColumn('Exit codes of commands').map(Number)).toEqual([...Object.values(CommandExit), 130, 143, 141]);
   expect(firstColumn('Exit codes of a member').map(Number).slice(0, -2)).toEqual(Object.values(MemberExit));
 });

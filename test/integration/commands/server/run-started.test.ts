@@ -42,7 +42,7 @@ let stop: (() => Promise<void>) | undefined;
 let restore: () => void;
 let argvBefore: string[];
 let listeners: readonly unknown[];
-const running = { stop: async () => void stopped++ } as unknown as server.RunningServer;
+const running = { member: { cluster: { members: () => [] } }, stop: async () => void stopped++ } as unknown as server.RunningServer;
 
 beforeEach(() => {
   dir = join(place.dir, String(count++));

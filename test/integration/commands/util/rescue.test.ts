@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
+import { otherSettingsText } from '../../../../src/commands/text/start-lines.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import type { Survivor } from '../../../../src/commands/util/offline.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
@@ -151,11 +152,11 @@ describe('after the report', () => {
 When it serves, bring up each of the others with an empty data directory; never start them with their old ones:
 
   tsetcd server --name NAME --data-dir DIR --join ${served.join()} --listen-peer-urls http://ADDRESS:2380 --listen-client-urls http://ADDRESS:2379
+
+${otherSettingsText}
 `);
     // A cluster with users takes no member without a login.
-    expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(
-      / --join-user root --join-password-file password\.txt\n$/,
-    );
+    expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(/ --join-user root --join-password-file password\.txt$/m);
     made = [sole];
     expect((await rescue(['/m1', '--wal-dir=/wal', '--yes'])).code).toBe(0);
     expect(made[1]).toEqual({ ...sole, walDir: '/wal' });

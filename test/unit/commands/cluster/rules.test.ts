@@ -678,7 +678,10 @@ describe('the way there', () => {
     const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
     const balancer = visitOf(2, { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' }, full);
     const visits = [balancer, ...well.visits.map((v) => ({ ...v, given: false }))];
-    expect(findings({ visits }).map((f) => f.remedy)).toEqual([expect.stringContaining(`defrag --endpoints=${host(2)}:2379 `)]);
+    expect(findings({ visits }).map((f) => f.remedy)).toEqual([
+      expect.stringContaining(`defrag --endpoints=${host(2)}:2379 `),
+      expect.stringContaining('--quota-backend-bytes='),
+    ]);
   });
 
   it('nor does it go to an address that all members advertise', () => {
@@ -687,7 +690,10 @@ describe('the way there', () => {
     const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
     const balancer = visitOf(1, { endpoint: 'balancer:2379', address: shared, host: 'balancer' }, full);
     const visits = [balancer, ...well.visits.map((v) => ({ ...v, given: false }))];
-    expect(findings({ members, visits }).map((f) => f.remedy)).toEqual([expect.stringContaining(`defrag --endpoints=${host(1)}:2379 `)]);
+    expect(findings({ members, visits }).map((f) => f.remedy)).toEqual([
+      expect.stringContaining(`defrag --endpoints=${host(1)}:2379 `),
+      expect.stringContaining('--quota-backend-bytes='),
+    ]);
   });
 
   it('a peer URL that leads nowhere, when this machine reaches those of the others', () => {

@@ -4,7 +4,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
 import { receiveStore } from '../../../../src/server/peer/store-receiver.ts';
-import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { partialStoreName, Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { indexReceived } from '../../../../src/server/start/index-received.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
@@ -55,8 +55,8 @@ it('is there whole or not at all', async () => {
     snapshotter.removeOrphans();
     if (disk.stat(path) === undefined) {
       none++;
-      // Raft had not heard of it.
-      expect([taken, disk.list(dir)]).toEqual([false, []]);
+      // Raft had not heard of it. Received files stay, for the transfer to resume.
+      expect([taken, disk.list(dir).filter((name) => name !== partialStoreName)]).toEqual([false, []]);
       continue;
     }
     whole++;

@@ -70,7 +70,7 @@ describe('a store', () => {
     it('is removed if no transfer resumes', async () => {
       const { r } = await interrupted();
       r.restart();
-      while (r.clock.turn());
+      while (r.clock.step());
       expect(r.disk.list('snap')).toEqual([]);
     });
 
