@@ -210,7 +210,7 @@ it('where the cluster takes no marks, all rows are proof, as long as no compacti
   expect(told.at(-1)).toContain(`goes on from ${second}, `);
 });
 
-it('backups of early versions go in their order, but for the last of them', async () => {
+it('backups of early versions go in their order, but for the last ones', async () => {
   const store = new ModelStore();
   const early: string[] = [];
   for (let i = 0; i < 5; i++) {
@@ -232,7 +232,8 @@ it('backups of early versions go in their order, but for the last of them', asyn
     use(store);
     made.push(await run(store, '2h'));
   }
-  expect(names()).toEqual([early.at(-1), ...made.slice(-2)]);
+  // Nothing proves that the new backups continue them, so the rule applies to each history by itself.
+  expect(names()).toEqual([...early.slice(-2), ...made.slice(-2)]);
 });
 
 it('the backup of a corrupt member replaces none, and the next sound one goes on from the one before it', async () => {
