@@ -96,7 +96,8 @@ afterAll(async () => {
 
 describe('a member behind TLS', () => {
   it('S-099: serves http, https, unixs and metrics side by side', async () => {
-    expect(member.log).toContain('"serving client traffic securely"');
+    // The log is written a moment after the first answer.
+    await until(() => member.log.includes('"serving client traffic securely"'));
     expect(member.log).toContain('serving client traffic insecurely; this is strongly discouraged!');
     const plain = connect({ endpoints: [member.url] });
     clients.push(plain);
@@ -107,7 +108,7 @@ describe('a member behind TLS', () => {
     expect((await web(metricsUrl, people.alice, { path: '/metrics' })).body).toContain('etcd_server_has_leader 1');
     await expect(web(metricsUrl, people.elsewhere, { path: '/metrics' })).rejects.toThrow();
     expect((await web(secureUrl, people.elsewhere, { path: '/health' })).status).toBe(200);
-    expect(member.log).toContain('certificate is valid for 10.1.2.3, not 127.0.0.1');
+    await until(() => member.log.includes('certificate is valid for 10.1.2.3, not 127.0.0.1'));
   });
 
   it.each([
