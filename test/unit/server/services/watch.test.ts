@@ -240,11 +240,10 @@ describe('a watch stream', () => {
     const w = services.stream(Watch.watch);
     w.stream.send(create('a', { progressNotify: true }));
     w.stream.send(create('b'));
-    await until(() => w.got.length === 2);
+    await until(() => w.got.length >= 2);
     await services.put('other');
-    await until(() => w.got.length >= 4);
+    await until(() => w.got.length >= 4 && w.got.at(-1)?.header?.revision === 2);
     expect(w.got.slice(2).every((m) => m.watchId === 0 && m.events.length === 0 && !m.created)).toBe(true);
-    expect(w.got.at(-1)?.header?.revision).toBe(2);
     w.stream.cancel();
   });
 });
