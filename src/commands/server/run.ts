@@ -210,7 +210,7 @@ function partsOf(
   };
 }
 
-/** After this time, a person is told why the member is not ready yet, ms. */
+/** After this time, the reason why the member is not ready is printed, ms. */
 const quietStartMs = 5000;
 
 /** Whether a person reads the log: it goes to a terminal, and no format was asked for. */

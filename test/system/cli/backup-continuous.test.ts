@@ -514,7 +514,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     // A whole backup is due at once.
     const second = await new Following(place.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
     await second.end('SIGTERM');
-    expect(second.told).toMatch(/is not what it was: the cluster was restored or made anew; beginning anew with a whole backup/);
+    expect(second.told).toMatch(/is not what it was: the cluster was restored or made anew; beginning anew with a full backup/);
     const { stdout } = await commandLine(['backup', 'list', '--from=set-back', '-w', 'json'], { cwd: place.dir });
     const { backups, continuous } = JSON.parse(stdout) as { backups: { name: string; line?: string }[]; continuous: { line: string }[] };
     const ofLost = backups.filter(({ line }) => line === continuous[0]?.line);

@@ -276,7 +276,7 @@ class ChainRecorder {
     await this.#writer.end(stop);
     await this.#writer.cover(this.#standing.coveredMs, this.#standing.fault);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
-    if (this.#base === undefined) throw failed('stopped before the first whole backup: the changes cannot be restored without one');
+    if (this.#base === undefined) throw failed('stopped before the first full backup: the changes cannot be restored without one');
     const lack = await drained;
     if (lack !== undefined) throw failed(`${lack}: changes behind revision ${this.#tail.last} may be missing`);
   }
@@ -544,7 +544,7 @@ class ChainRecorder {
     this.#earlier.ended.add(this.#id);
     this.#earlier.compacted = why.compacted;
     if (why instanceof SetBack) this.#earlier.lost.add(this.#id);
-    return failed(`${why.message}; beginning anew with a whole backup`);
+    return failed(`${why.message}; beginning anew with a full backup`);
   }
 }
 

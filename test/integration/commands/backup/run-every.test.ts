@@ -108,7 +108,7 @@ it('fails when a continuous run is stopped before its first whole backup', async
   });
   const { code, stderr } = await desk.run(['backup', 'run', '--continuous', `--to=${join(place.dir, 'changes')}`]);
   await desk.close();
-  expect([code, stderr]).toEqual([1, expect.stringContaining('Error: stopped before the first whole backup: ')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('Error: stopped before the first full backup: ')]);
 });
 
 it('removes old backups first when there is no room, and tries once more', async () => {

@@ -112,7 +112,7 @@ describe('with a member', () => {
       tell: (error) => told.push(error),
       clock,
     });
-    expect([isWhole, told.map(String)]).toEqual([false, [expect.stringContaining('stopped before the first whole backup')]]);
+    expect([isWhole, told.map(String)]).toEqual([false, [expect.stringContaining('stopped before the first full backup')]]);
   });
 
   it('asks the cluster on while the place does not answer, so that changes do not count as late', async () => {
@@ -153,7 +153,7 @@ describe('with a member', () => {
     await until('the next watch', () => follow.mock.calls.length > 1);
     stop.abort();
     await running;
-    expect(told).toEqual([expect.stringContaining('stopped before the first whole backup')]);
+    expect(told).toEqual([expect.stringContaining('stopped before the first full backup')]);
   });
 
   it('soon tries again to make the first whole backup', async () => {
